@@ -5,15 +5,17 @@ use kubesup_render::package::error::{DirectoryError, DirectoryWarning};
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Package, binds};
 use kubesup_render::renderer::{RenderedConfig, Renderer};
+use kubesup_render::template::undefined::UnknownValues;
 use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Key;
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_settings::private::Audience;
-use kubesup_state::{ClusterState, Problem, WarningKind};
+use kubesup_state::{ClusterState, Part, Problem, WarningKind};
 
 use crate::files;
 use crate::finding::Finding;
 use crate::rule::Rule;
+use crate::secrets::ExternalSecrets;
 use crate::target::{Completeness, Target};
 
 /// Converts the errors from reading a package directory.
@@ -47,7 +49,8 @@ pub fn configuration_errors(errors: &ConfigErrors) -> Vec<Finding> {
 }
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let secrets = ExternalSecrets::of(target.objects, target.settings);
+    let mut findings = secrets.findings(target);
     for problem in &target.observed.problems {
         findings.push(dependency(problem));
     }
@@ -69,7 +72,7 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     }
     if let Some(state) = &target.observed.state {
         findings.extend(unsatisfied_binds(state, base));
-        findings.extend(render(target, state, base));
+        findings.extend(render(target, state, base, secrets.values));
     } else {
         let text =
             "the configuration and the templates were not checked, because an object is missing";
@@ -113,12 +116,23 @@ fn unsatisfied_binds(state: &ClusterState, base: &Package) -> Vec<Finding> {
     findings
 }
 
-fn render(target: &Target<'_>, state: &ClusterState, base: &Package) -> Vec<Finding> {
-    let mut renderer = Renderer::default();
+fn render(
+    target: &Target<'_>,
+    state: &ClusterState,
+    base: &Package,
+    unknown: UnknownValues,
+) -> Vec<Finding> {
+    let mut settings = target.settings.clone();
+    if unknown.files {
+        settings
+            .links
+            .retain(|link| link.target.split('/').next() != Some("files"));
+    }
+    let mut renderer = Renderer::allowing(unknown);
     let result = match target.completeness {
         Completeness::Complete => renderer
-            .make(state, base, target.settings, target.paths)
-            .map(|config| rendered(target, state, &config)),
+            .make(state, base, &settings, target.paths)
+            .map(|config| rendered(target, state, &config, unknown)),
         // A template can need values from the image.
         Completeness::Partial => renderer
             .check_inputs(state, base, target.settings)
@@ -133,7 +147,12 @@ fn render(target: &Target<'_>, state: &ClusterState, base: &Package) -> Vec<Find
 }
 
 /// Checks a configuration that rendered successfully.
-fn rendered(target: &Target<'_>, state: &ClusterState, config: &RenderedConfig) -> Vec<Finding> {
+fn rendered(
+    target: &Target<'_>,
+    state: &ClusterState,
+    config: &RenderedConfig,
+    unknown: UnknownValues,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (hook, source) in &config.package.hooks {
         if let Some(text) = config.files.get(hook.path())
@@ -144,12 +163,34 @@ fn rendered(target: &Target<'_>, state: &ClusterState, config: &RenderedConfig) 
         }
     }
     for warning in &config.warnings {
-        if !is_unresolved_variable(warning, state) {
-            findings.push(Finding::located(Rule::RenderWarning, warning));
-        }
+        let rule = match warning {
+            _ if is_unresolved_variable(warning, state) => continue,
+            RenderWarning::UnusedKey(_) if lacks_optional_templates(state) => continue,
+            // A render with unknown values is lenient, but the Pod's render is not.
+            RenderWarning::Undefined(_) if target.settings.strict => Rule::Configuration,
+            _ => Rule::RenderWarning,
+        };
+        findings.push(Finding::located(rule, warning));
     }
-    findings.extend(files::unused_modes(target.settings, state, config));
+    if !unknown.files {
+        findings.extend(files::unused_modes(target.settings, state, config));
+    }
     findings
+}
+
+/// Returns whether an optional ConfigMap that is not in the manifests can add templates or hooks.
+fn lacks_optional_templates(state: &ClusterState) -> bool {
+    let sources = &state.inputs.sources;
+    let mut objects = sources
+        .references
+        .templates
+        .iter()
+        .chain(&sources.references.hooks);
+    objects.any(|object| {
+        !sources
+            .objects
+            .contains_key(&Part::ConfigMap(object.name.clone()))
+    })
 }
 
 /// Returns whether the warning concerns a variable that only the kubelet can resolve.

@@ -160,7 +160,7 @@ pub(super) fn body(
             failed: revisions.failed.map(revision),
         },
         rollout: snapshot.rollout.as_ref().map(|it| it.body.clone()),
-        warnings: truncate::lines(&snapshot.observed.warning_lines()),
+        warnings: truncate::lines(&snapshot.ignored_inputs()),
         watches: watches
             .into_iter()
             .take(MAX_WATCHES)

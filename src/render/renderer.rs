@@ -16,7 +16,7 @@ use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, environment, layers, links, overlay, service_files,
 };
-use crate::template::undefined::{self, UndefinedRef, UndefinedValue};
+use crate::template::undefined::{self, UndefinedRef, UndefinedValue, UnknownValues};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
 use crate::warning::RenderWarning;
 
@@ -64,6 +64,7 @@ pub struct Renderer {
     /// The last undefined values, cached because finding the line numbers is slower than rendering.
     located: Option<Located>,
     limits: Limits,
+    unknown: UnknownValues,
 }
 
 #[derive(Debug)]
@@ -89,6 +90,14 @@ impl Renderer {
                 cancel: Arc::clone(cancel),
                 ..Limits::default()
             },
+            ..Renderer::default()
+        }
+    }
+
+    /// Creates a renderer that reports no error or warning for the absence of the unknown values.
+    pub fn allowing(unknown: UnknownValues) -> Renderer {
+        Renderer {
+            unknown,
             ..Renderer::default()
         }
     }
@@ -150,6 +159,10 @@ impl Renderer {
             .chain(parsed.install.old_syntax())
             .cloned();
         let mut warnings: Vec<_> = old_syntax.map(RenderWarning::OldSyntax).collect();
+        let reads = parsed.templates.cfg_paths().iter();
+        let reads = reads.chain(parsed.install.cfg_paths());
+        let unused = layers.unused_keys(&package, &state.inputs.sources, reads);
+        warnings.extend(unused.into_iter().map(RenderWarning::UnusedKey));
         let undefined = self.locate(&package, references);
         warnings.extend(undefined.into_iter().map(RenderWarning::Undefined));
         let shadowed = environment::shadowed(&state.inputs.env, &state.pod.container.variables);
@@ -309,8 +322,8 @@ impl Renderer {
             self.parsed = Some(Parsed {
                 package: Arc::new(package),
                 strictness,
-                templates,
-                install,
+                templates: templates.allowing(self.unknown),
+                install: install.allowing(self.unknown),
             });
         }
         self.parsed.as_ref().ok_or_else(|| {

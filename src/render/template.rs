@@ -28,7 +28,7 @@ use helpers::Scope;
 use limits::Guard;
 pub use limits::Limits;
 use serde_json::Value;
-use undefined::{UndefinedRef, UndefinedRefs};
+use undefined::{UndefinedRef, UndefinedRefs, UnknownValues};
 
 use crate::package::problems::MAX_PROBLEMS;
 use crate::package::redaction::SecretPaths;
@@ -42,6 +42,9 @@ use crate::package::{Hook, Package, Source};
 pub struct Templates {
     registries: Vec<Registry>,
     reach: Reach,
+    cfg_paths: Vec<dependencies::Keys>,
+    /// The unknown values that the templates can read.
+    unknown: UnknownValues,
     /// Uses of syntax that worked differently in Habitat 1.
     old_syntax: Vec<TemplateError>,
 }
@@ -154,8 +157,12 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
         .take(MAX_PROBLEMS)
         .collect();
     if errors.is_empty() {
+        let (reach, cfg_paths) =
+            dependencies::analyze(registries.iter().flat_map(Registry::templates));
         Ok(Templates {
-            reach: Reach::of(registries.iter().flat_map(Registry::templates)),
+            reach,
+            cfg_paths,
+            unknown: UnknownValues::default(),
             registries,
             old_syntax,
         })
@@ -168,6 +175,20 @@ impl Templates {
     fn with_checkpoints(mut self) -> Templates {
         for registry in &mut self.registries {
             registry.insert_checkpoints();
+        }
+        self
+    }
+
+    /// Accepts the absence of the unknown values. If the templates can read one, other undefined values are recorded
+    /// even in strict mode, because the engine cannot tell them apart.
+    pub(crate) fn allowing(mut self, unknown: UnknownValues) -> Templates {
+        self.unknown = UnknownValues {
+            cfg: unknown.cfg && !self.cfg_paths.is_empty(),
+            env: unknown.env && self.reach.named.env,
+            files: unknown.files && self.reach.named.files,
+        };
+        if self.unknown.any() {
+            self.registries.iter_mut().for_each(Registry::make_lenient);
         }
         self
     }
@@ -186,7 +207,7 @@ impl Templates {
         let scope = Scope {
             guard: &Guard::new(limits),
             secret_paths,
-            undefined_refs: &UndefinedRefs::default(),
+            undefined_refs: &UndefinedRefs::new(self.unknown),
         };
         let context = Context::from(context);
         let mut rendered = Rendered::default();
@@ -212,6 +233,11 @@ impl Templates {
     /// Returns the context trees that the templates can access.
     pub fn reach(&self) -> Reach {
         self.reach
+    }
+
+    /// Returns the paths in `cfg` that the templates can read, including everything under them.
+    pub(crate) fn cfg_paths(&self) -> &[Vec<String>] {
+        &self.cfg_paths
     }
 
     /// Returns the uses of syntax that worked differently in Habitat 1.

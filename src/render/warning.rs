@@ -1,5 +1,6 @@
 //! Defines the warnings about a configuration that renders successfully.
 
+use crate::package::layers::UnusedKey;
 use crate::package::location::{Located, Location};
 use crate::template::TemplateError;
 use crate::template::undefined::UndefinedValue;
@@ -13,6 +14,9 @@ pub enum RenderWarning {
     /// A template prints an undefined value.
     #[error("{0}")]
     Undefined(UndefinedValue),
+    /// A key has no default, and no template reads it.
+    #[error("{0}")]
+    UnusedKey(UnusedKey),
     /// The container's `env` overrides variables of the `env` setting. The message lists them.
     #[error("{0}")]
     ShadowedVariables(String),
@@ -26,6 +30,7 @@ impl Located for RenderWarning {
         match self {
             RenderWarning::OldSyntax(error) => error.location(),
             RenderWarning::Undefined(value) => Some(&value.origin),
+            RenderWarning::UnusedKey(key) => Some(&key.origin),
             RenderWarning::ShadowedVariables(_) | RenderWarning::IgnoredCommand => None,
         }
     }
@@ -34,7 +39,9 @@ impl Located for RenderWarning {
         match self {
             RenderWarning::OldSyntax(error) => error.line(),
             RenderWarning::Undefined(value) => value.line,
-            RenderWarning::ShadowedVariables(_) | RenderWarning::IgnoredCommand => None,
+            RenderWarning::UnusedKey(_)
+            | RenderWarning::ShadowedVariables(_)
+            | RenderWarning::IgnoredCommand => None,
         }
     }
 }

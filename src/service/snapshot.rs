@@ -11,6 +11,7 @@ use kubesup_lifecycle::suitability::SuitabilityError;
 use kubesup_render::package::redaction::{SecretPaths, Secrets};
 use kubesup_render::package::values::Values;
 use kubesup_render::package::{Environment, Package, binds};
+use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Hook;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
@@ -64,6 +65,15 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// Returns one line for each input that has no effect, such as a misspelled annotation or key.
+    pub fn ignored_inputs(&self) -> Vec<String> {
+        let warnings = self.config.iter().flat_map(|config| &config.warnings);
+        let keys = warnings.filter(|warning| matches!(warning, RenderWarning::UnusedKey(_)));
+        let mut lines = self.observed.warning_lines();
+        lines.extend(keys.map(RenderWarning::to_string));
+        lines
+    }
+
     /// Returns whether this Pod has the `leader` label, although its program is not the leader.
     pub fn has_stale_leader_label(&self) -> bool {
         self.role == Some(Role::Follower)
@@ -202,6 +212,8 @@ pub struct CurrentConfig {
     pub values: Arc<Values>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
+    /// The warnings of the render.
+    pub warnings: Vec<RenderWarning>,
     /// The number of distinct accepted configurations so far, starting at 1.
     pub generation: u64,
     /// The version number of each service file, starting at 1.

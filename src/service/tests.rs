@@ -494,3 +494,26 @@ fn history_title_names_changed_objects() {
     assert_eq!(title_of(&["A", "B", "A"]), "A and B changed");
     assert_eq!(title_of(&["A", "B", "C"]), "A and 2 other objects changed");
 }
+
+#[test]
+fn unused_key_is_applied_and_reported_once() {
+    let mut simulator = Simulator::running(&[]);
+    let mut tracker = crate::announce::WarningTracker::default();
+    let mut events = Vec::new();
+    for greeting in ["a", "b"] {
+        simulator.see_config_with(greeting, "greting = 'x'");
+        simulator.advance(S);
+        assert!(simulator.disk["config/app.conf"].starts_with(greeting));
+        simulator.end(Hook::Reconfigure, 0);
+        events.extend(tracker.events(&simulator.service.snapshot()));
+    }
+    let warning = simulator.service.snapshot().ignored_inputs().join("\n");
+    assert!(warning.ends_with("did you mean greeting?"), "{warning}");
+    assert_eq!(simulator.logged(&warning).len(), 1);
+    let events: Vec<_> = events.iter().map(|it| (it.reason, &it.text)).collect();
+    assert_eq!(events, [("InputIgnored", &warning)]);
+
+    simulator.see_config("b");
+    simulator.advance(S);
+    assert_eq!(simulator.service.snapshot().ignored_inputs(), [""; 0]);
+}

@@ -3,6 +3,7 @@
 mod formats;
 mod package;
 mod protection;
+mod values;
 mod workloads;
 
 use serde_json::Value;

@@ -116,6 +116,18 @@ const CLUSTER: &[Mistake] = &[
 /// Mistakes in ConfigMaps.
 const CONFIGURATION: &[Mistake] = &[
     Mistake {
+        description: "A key is misspelled.",
+        scenario: InPod(Setup {
+            annotations: &[("config", "demo")],
+            config_map: &[("values.toml", "[sever]\nport = 1\n")],
+            ..Setup::GOOD
+        }),
+        cause: "has no default, and no template reads it",
+        suggestion: "did you mean server?",
+        channels: &[Log, Event("InputIgnored")],
+        code: None,
+    },
+    Mistake {
         description: "A YAML document is indented with tabs.",
         scenario: InPod(Setup {
             annotations: &[("config", "demo")],

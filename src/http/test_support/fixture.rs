@@ -204,6 +204,7 @@ impl Fixture {
                 values: rendered.values,
                 environment: rendered.environment,
                 cfg: rendered.cfg,
+                warnings: rendered.warnings,
                 generation: 1,
                 paths,
             })),

@@ -10,22 +10,36 @@ use super::document::as_table;
 pub fn evaluate(exports: &BTreeMap<String, String>, cfg: &Value) -> BTreeMap<String, Value> {
     exports
         .iter()
-        .filter_map(|(name, path)| Some((name.clone(), find(cfg, path)?.clone())))
+        .filter_map(|(name, path)| Some((name.clone(), find(cfg, path)?.1.clone())))
         .collect()
 }
 
-/// Looks up a dotted path. As in Habitat, missing segments are skipped and only the last must exist.
+/// Returns the keys of each exported value, or the keys as written if the value is missing.
+pub fn paths(exports: &BTreeMap<String, String>, cfg: &Value) -> Vec<Vec<String>> {
+    let keys = |path: &String| {
+        let keys = find(cfg, path).map_or_else(|| path.split('.').collect(), |(keys, _)| keys);
+        keys.into_iter().map(str::to_owned).collect()
+    };
+    exports.values().map(keys).collect()
+}
+
+/// Returns the keys and the value of a dotted path. As in Habitat, missing segments are skipped and only the last must
+/// exist.
 ///
 /// For example, `a.b` finds a top-level `b` if `a` does not exist.
-fn find<'a>(cfg: &'a Value, path: &str) -> Option<&'a Value> {
+fn find<'a>(cfg: &'a Value, path: &'a str) -> Option<(Vec<&'a str>, &'a Value)> {
+    let mut keys = Vec::new();
     let mut current = cfg;
     let mut found = false;
     for part in path.split('.') {
         let child = as_table(current).and_then(|table| table.get(part));
         found = child.is_some();
-        current = child.unwrap_or(current);
+        if let Some(child) = child {
+            keys.push(part);
+            current = child;
+        }
     }
-    found.then_some(current)
+    found.then_some((keys, current))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod explain;
 mod tables;
+mod unused;
 
 pub use explain::Leaf;
 use kubesup_state::{Document, Sensitivity};
@@ -10,6 +11,7 @@ use serde_json::{Map, Value};
 pub(crate) use tables::merge_tables;
 pub use tables::{MAX_MERGE_DEPTH, TooDeep};
 use tables::{check_depth, merge_unchecked};
+pub use unused::UnusedKey;
 
 use super::document::parse::ParseError;
 use super::document::{Documents, Format, parse, scalars, size};

@@ -14,7 +14,7 @@ use serde_json::Value;
 const ENTERING: &[&str] = &["with", "each", "eachAlive", "eachReady"];
 
 /// The keys from the root of the context to a value.
-type Keys = Vec<String>;
+pub(super) type Keys = Vec<String>;
 
 /// The value that `this` refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,11 +62,15 @@ pub enum Bound {
     Leaders,
 }
 
+/// Returns the trees and the paths in `cfg` that `templates` can read. They must include every partial.
+pub(super) fn analyze<'a>(templates: impl Iterator<Item = &'a Template>) -> (Reach, Vec<Keys>) {
+    let mut collector = Collector::default();
+    templates.for_each(|template| collector.body(template, This::Context));
+    (Reach::of(&collector), collector.cfg_paths())
+}
+
 impl Reach {
-    /// Returns the trees that `templates` can read. They must include every partial.
-    pub(super) fn of<'a>(templates: impl Iterator<Item = &'a Template>) -> Reach {
-        let mut collector = Collector::default();
-        templates.for_each(|template| collector.body(template, This::Context));
+    fn of(collector: &Collector) -> Reach {
         let reads_all = collector.reads_all;
         let reads = |tree| {
             reads_all
@@ -110,6 +114,17 @@ struct Collector {
 }
 
 impl Collector {
+    fn cfg_paths(&self) -> Vec<Keys> {
+        if self.reads_all {
+            return vec![Keys::new()];
+        }
+        let paths = self.paths.iter().filter_map(|keys| keys.split_first());
+        paths
+            .filter(|(root, _)| *root == "cfg")
+            .map(|(_, keys)| keys.to_vec())
+            .collect()
+    }
+
     /// Returns whether a template names `kube.FIELD`, directly or as in `{{#with kube}}{{FIELD}}`.
     fn names_kube_field(&self, field: &str) -> bool {
         let enters = self.paths.contains(&vec!["kube".to_owned()]);

@@ -49,6 +49,10 @@ impl Registry {
         }
     }
 
+    pub(super) fn make_lenient(&mut self) {
+        self.handlebars.set_strict_mode(false);
+    }
+
     /// Parses and registers a template that passed the nesting check.
     pub(super) fn add(&mut self, name: &str, source: &Source) -> Result<(), TemplateError> {
         let parsed = catch_unwind(|| Template::compile_with_name(&source.text, name.to_owned()));

@@ -177,6 +177,19 @@ impl<'a> Arguments<'a> {
         }
     }
 
+    /// Runs a helper. If it fails for lack of a value that the Pod may have, the result is empty.
+    fn run<T: Default>(&self, helper: Run<T>) -> Result<T, RenderError> {
+        let is_unknown = |argument: &PathAndJson<'_>| {
+            self.scope.undefined_refs.unknown.any()
+                && argument.try_get_constant_value().is_none()
+                && values::is_unset(argument.value())
+        };
+        match helper(self) {
+            Err(_) if self.given.iter().any(is_unknown) => Ok(T::default()),
+            result => result,
+        }
+    }
+
     /// Returns whether a message can include the argument.
     fn may_show(&self, index: usize) -> bool {
         let argument = self.given.get(index);
@@ -268,7 +281,7 @@ impl HelperDef for Text<'_> {
         }
         // Write directly to the output, as Habitat does. The indentation of a partial is not applied to a multiline
         // result.
-        let text = self.1(&Arguments::new(self.0, helper, context, self.2))?;
+        let text = Arguments::new(self.0, helper, context, self.2).run(self.1)?;
         out.write(&text)?;
         Ok(())
     }
@@ -300,6 +313,6 @@ impl HelperDef for Computed<'_> {
             self.2.undefined_refs.missing(self.0, context, render);
             return Ok(ScopedJson::Missing);
         }
-        Ok(ScopedJson::Derived(self.1(&arguments)?))
+        Ok(ScopedJson::Derived(arguments.run(self.1)?))
     }
 }

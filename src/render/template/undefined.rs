@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
-use handlebars::{Context, RenderContext};
+use handlebars::{Context, RenderContext, ScopedJson};
 use serde_json::Value;
 
 use super::scan::mustaches;
@@ -51,9 +51,42 @@ impl fmt::Display for UndefinedValue {
     }
 }
 
+/// The trees in which the Pod will have more values than this render, because `kubesup check` lacks a Secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct UnknownValues {
+    /// `cfg`.
+    pub cfg: bool,
+    /// `kube.env`.
+    pub env: bool,
+    /// `kube.files`.
+    pub files: bool,
+}
+
+impl UnknownValues {
+    pub(super) fn any(self) -> bool {
+        self.cfg || self.env || self.files
+    }
+
+    /// Returns whether this value may have more keys in the Pod.
+    fn may_extend(self, value: &ScopedJson<'_>) -> bool {
+        match value.context_path().map(Vec::as_slice) {
+            Some([tree, ..]) if tree == "cfg" => self.cfg,
+            Some([tree, field]) if tree == "kube" && field == "env" => self.env,
+            Some([tree, field]) if tree == "kube" && field == "files" => self.files,
+            Some(_) => false,
+            // The result of a helper, or the context of a partial, can come from any tree.
+            None => self.any(),
+        }
+    }
+}
+
 /// Collects undefined references during a render. Only one thread renders, but helpers must be `Sync`.
-#[derive(Debug, Default)]
-pub(super) struct UndefinedRefs(Mutex<Recorded>);
+#[derive(Debug)]
+pub(super) struct UndefinedRefs {
+    /// The values that do not count as undefined.
+    pub(super) unknown: UnknownValues,
+    recorded: Mutex<Recorded>,
+}
 
 #[derive(Debug, Default)]
 struct Recorded {
@@ -63,6 +96,13 @@ struct Recorded {
 }
 
 impl UndefinedRefs {
+    pub(super) fn new(unknown: UnknownValues) -> UndefinedRefs {
+        UndefinedRefs {
+            unknown,
+            recorded: Mutex::default(),
+        }
+    }
+
     /// Records that a template tried to print a missing value.
     pub(super) fn missing<'rc>(
         &self,
@@ -74,19 +114,19 @@ impl UndefinedRefs {
         let Some(file) = render.get_root_template_name() else {
             return;
         };
-        let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         if recorded.undefined.len() >= MAX_PROBLEMS || path.len() > MAX_MESSAGE_CHARS {
             return;
         }
         let is_new = recorded.seen.insert((file.clone(), path.to_owned()));
-        if is_new && is_undefined(path, context, render) {
+        if is_new && is_undefined(path, self.unknown, context, render) {
             recorded.undefined.push((file.clone(), path.to_owned()));
         }
     }
 
     /// Returns and clears the recorded references, and prefixes their file names with `directory`.
     pub(super) fn take(&self, directory: &str) -> Vec<UndefinedRef> {
-        let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         recorded.seen.clear();
         let undefined = std::mem::take(&mut recorded.undefined).into_iter();
         undefined
@@ -98,14 +138,20 @@ impl UndefinedRefs {
     }
 }
 
-/// Returns whether the path is undefined, as opposed to temporarily missing.
-fn is_undefined<'rc>(path: &str, context: &'rc Context, render: &RenderContext<'_, 'rc>) -> bool {
+/// Returns whether the path is undefined, as opposed to unknown or temporarily missing.
+fn is_undefined<'rc>(
+    path: &str,
+    unknown: UnknownValues,
+    context: &'rc Context,
+    render: &RenderContext<'_, 'rc>,
+) -> bool {
     let mut rest = path;
     while let Some(parent) = parent(rest) {
         if let Ok(found) = render.evaluate(context, parent)
             && !found.is_missing()
         {
             return match found.as_json() {
+                _ if unknown.may_extend(&found) => false,
                 Value::Null | Value::Array(_) => false,
                 // A bind is present only while it is satisfied.
                 Value::Object(_) => {
@@ -116,7 +162,10 @@ fn is_undefined<'rc>(path: &str, context: &'rc Context, render: &RenderContext<'
         }
         rest = parent;
     }
-    true
+    // The path starts at the argument of an enclosing block, or at the root.
+    let parents = path.strip_suffix(path.trim_start_matches("../"));
+    let start = render.evaluate(context, &format!("{}this", parents.unwrap_or_default()));
+    !start.is_ok_and(|start| unknown.may_extend(&start))
 }
 
 /// Returns the path without its last segment, or `None` if the path has only one segment.

@@ -1,4 +1,4 @@
-//! Derives Events from lasting conditions: missing objects, ignored annotations, bad health and offline starts.
+//! Derives Events from lasting conditions: missing objects, ignored inputs, bad health and offline starts.
 //!
 //! Each condition is reported once while it lasts.
 
@@ -27,7 +27,7 @@ impl WarningTracker {
         let waits = event_if_new(&mut self.waiting, &snapshot.waiting, "WaitingForDependency");
         let ignored = event_if_new(
             &mut self.ignored,
-            &snapshot.observed.warning_lines(),
+            &snapshot.ignored_inputs(),
             "InputIgnored",
         );
         let status = &snapshot.status;

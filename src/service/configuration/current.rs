@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use kubesup_render::package::service_files;
 use kubesup_render::renderer::RenderedConfig;
-use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_state::{ClusterState, ObservedState};
@@ -26,8 +25,6 @@ pub(super) struct CurrentState {
     config: Option<Arc<CurrentConfig>>,
     /// The files that another process changed or removed.
     drifted: Vec<String>,
-    /// The warnings from the last accepted render.
-    warned: Vec<RenderWarning>,
 }
 
 impl CurrentState {
@@ -38,7 +35,6 @@ impl CurrentState {
             http,
             config: None,
             drifted: Vec::new(),
-            warned: Vec::new(),
         }
     }
 
@@ -96,14 +92,13 @@ impl CurrentState {
         outputs: &mut Vec<Output>,
     ) {
         let mut log = |line| outputs.push(Output::Log(line));
+        let known = self.config.as_deref();
         // Log only the warnings that the previous render did not have.
         for warning in &rendered.warnings {
-            if !self.warned.contains(warning) {
+            if known.is_none_or(|known| !known.warnings.contains(warning)) {
                 log(LogRecord::warn(warning.to_string()));
             }
         }
-        self.warned.clone_from(&rendered.warnings);
-        let known = self.config.as_deref();
         let changed = known.is_none_or(|known| {
             known.cfg != rendered.cfg || known.secret_paths != rendered.secret_paths
         });
@@ -133,6 +128,7 @@ impl CurrentState {
             values: rendered.values,
             environment: rendered.environment,
             cfg: rendered.cfg,
+            warnings: rendered.warnings,
             generation,
             paths: self.paths(),
         }));

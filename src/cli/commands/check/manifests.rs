@@ -87,7 +87,10 @@ fn check_container(
         layers: &user.layers,
         pod_layer,
         objects: &objects,
-        observed: &observe(user.store(), objects.clone()),
+        observed: &observe(
+            user.store(),
+            kubesup_check::with_external_secrets(&objects, settings),
+        ),
         base: base.as_deref(),
         completeness: if is_complete {
             Completeness::Complete

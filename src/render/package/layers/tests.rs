@@ -1,5 +1,6 @@
 mod explain;
 mod properties;
+mod unused;
 
 use serde_json::json;
 

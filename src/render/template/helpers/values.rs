@@ -27,6 +27,6 @@ pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> 
 const HIDDEN: &str = "the value is missing, and the message (argument 1) is hidden because it may contain a Secret value; pass a \
  literal message before the value: {{required \"set db.password\" cfg.db.password}}";
 
-fn is_unset(value: &Value) -> bool {
+pub(super) fn is_unset(value: &Value) -> bool {
     value.is_null() || value.as_str() == Some("")
 }

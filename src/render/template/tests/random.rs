@@ -273,6 +273,22 @@ fn no_panic(errors: &[TemplateError]) {
     assert!(!errors.is_empty());
 }
 
+/// Removes the keys that no path reads.
+fn remove_unused(value: &mut Value, paths: &[&[String]]) {
+    if let Some(table) = value.as_object_mut()
+        && !paths.iter().any(|path| path.is_empty())
+    {
+        table.retain(|key, value| {
+            let rest = paths
+                .iter()
+                .filter_map(|path| path.strip_prefix(std::slice::from_ref(key)));
+            let rest: Vec<_> = rest.collect();
+            remove_unused(value, &rest);
+            !rest.is_empty()
+        });
+    }
+}
+
 /// Returns the block depth of a parsed template.
 fn depth(template: &Template) -> usize {
     let of = |element: &TemplateElement| match element {
@@ -315,6 +331,11 @@ proptest! {
                     Err(errors) => no_panic(errors),
                 }
                 prop_assert_eq!(&templates.render(context.clone(), &SecretPaths::default(), &Limits::default()), &rendered, "rendering is deterministic");
+                let mut reduced = context.clone();
+                let paths: Vec<_> = templates.cfg_paths().iter().map(Vec::as_slice).collect();
+                remove_unused(&mut reduced["cfg"], &paths);
+                let reduced = templates.render(reduced, &SecretPaths::default(), &Limits::default());
+                prop_assert_eq!(reduced.as_ref().ok(), rendered.as_ref().ok(), "unused keys do not change the output");
                 let plain = plain(&package, strictness).expect("the templates parse");
                 let plain = plain.render(context, &SecretPaths::default(), &Limits::default());
                 // If an expression has two errors, either can be reported.

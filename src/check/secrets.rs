@@ -1,0 +1,81 @@
+//! Lets the check continue without the required Secrets that another tool creates, such as external-secrets.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Secret;
+use kubesup_manifests::Objects;
+use kubesup_render::template::undefined::UnknownValues;
+use kubesup_settings::keys::hint;
+use kubesup_settings::{ObjectKind, Settings};
+use kubesup_state::References;
+
+use crate::finding::Finding;
+use crate::rule::Rule;
+use crate::target::Target;
+
+/// Returns the objects with an empty Secret in place of each required Secret that the manifests lack.
+pub fn with_external_secrets(objects: &Objects, settings: &Settings) -> Objects {
+    let mut all = objects.clone();
+    for name in ExternalSecrets::of(objects, settings).names {
+        let mut secret = Secret::default();
+        secret.metadata.name = Some(name);
+        all.secrets.push(secret);
+    }
+    all
+}
+
+/// The required Secrets that are not in the manifests.
+#[derive(Debug, Default)]
+pub(crate) struct ExternalSecrets {
+    names: BTreeSet<String>,
+    /// The values that these Secrets may supply.
+    pub(crate) values: UnknownValues,
+}
+
+impl ExternalSecrets {
+    pub(crate) fn of(objects: &Objects, settings: &Settings) -> ExternalSecrets {
+        let mut external = ExternalSecrets::default();
+        for (setting, kind, object) in References::of(settings).iter() {
+            // The Pod must work without an optional Secret. A generated Secret is not external, but misnamed.
+            if kind != ObjectKind::Secret
+                || object.optional
+                || names(objects).any(|name| name == object.name || is_hashed(name, &object.name))
+            {
+                continue;
+            }
+            external.names.insert(object.name.clone());
+            match setting {
+                "env" => external.values.env = true,
+                "files" => external.values.files = true,
+                _ => external.values.cfg = true,
+            }
+        }
+        external
+    }
+
+    /// Returns one note for each Secret.
+    pub(crate) fn findings(&self, target: &Target<'_>) -> Vec<Finding> {
+        let note = |name: &String| {
+            let text = format!(
+                "Secret {}/{name} is not in the manifests, so its keys were not checked; the Pod waits until it \
+                 exists{}",
+                target.namespace,
+                hint(name, names(target.objects))
+            );
+            Finding::new(Rule::NotChecked, text)
+        };
+        self.names.iter().map(note).collect()
+    }
+}
+
+fn names(objects: &Objects) -> impl Iterator<Item = &str> {
+    let secrets = objects.secrets.iter();
+    secrets.filter_map(|secret| secret.metadata.name.as_deref())
+}
+
+/// Returns whether `name` is `base` with the hash of a kustomize generator, which has ten of these characters.
+fn is_hashed(name: &str, base: &str) -> bool {
+    name.rsplit_once('-').is_some_and(|(start, hash)| {
+        start == base && hash.len() == 10 && hash.chars().all(|c| "2456789bcdfghkmt".contains(c))
+    })
+}
