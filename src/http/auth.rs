@@ -1,6 +1,6 @@
 //! Authenticates requests with the bearer token in `HAB_SUP_GATEWAY_AUTH_TOKEN`. Probe paths need no token.
 //!
-//! Also decides which clients may read the output of the program and its hooks.
+//! Also decides which clients may read configuration values and private text.
 //!
 //! Stores only an HMAC of the token and compares in constant time.
 

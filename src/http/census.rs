@@ -133,6 +133,17 @@ impl<'a> Census<'a> {
             last_service_file_counter: service.file_incarnations.values().sum(),
         }
     }
+
+    /// Removes the configuration of each group, and the exports of each member.
+    pub fn without_values(mut self) -> Census<'a> {
+        for group in self.census_groups.values_mut() {
+            group.service_config = None;
+            for member in group.population.values_mut() {
+                member.cfg.clear();
+            }
+        }
+        self
+    }
 }
 
 impl Group<'_> {

@@ -55,9 +55,8 @@ pub(super) struct Responses {
 /// The cached response of each endpoint.
 #[derive(Debug, Default)]
 struct ResponseCache {
-    documents: [CachedResponse<DocumentKey>; Document::COUNT],
-    public: MessageCache,
-    trusted: MessageCache,
+    public: AudienceCache,
+    trusted: AudienceCache,
     members: CachedResponse<members::MembersKey>,
     metrics: CachedResponse<()>,
     health: CachedResponse<HealthKey>,
@@ -65,13 +64,14 @@ struct ResponseCache {
 
 /// The cached responses that depend on the audience.
 #[derive(Debug, Default)]
-struct MessageCache {
+struct AudienceCache {
+    documents: [CachedResponse<DocumentKey>; Document::COUNT],
     status: CachedResponse<()>,
     history: CachedResponse<u64>,
 }
 
 impl ResponseCache {
-    fn of(&mut self, audience: Audience) -> &mut MessageCache {
+    fn of(&mut self, audience: Audience) -> &mut AudienceCache {
         match audience {
             Audience::Public => &mut self.public,
             Audience::Trusted => &mut self.trusted,
@@ -139,6 +139,11 @@ impl Responses {
         self.redaction == Redaction::Redacted
     }
 
+    /// Returns whether responses to this audience contain configuration values.
+    fn shows_values(&self, audience: Audience) -> bool {
+        audience == Audience::Trusted && !self.is_redacted()
+    }
+
     /// Returns the level of detail for this request on an unauthenticated path.
     pub(super) fn detail_for(&self, headers: &HeaderMap) -> Detail {
         let access = self.access.as_ref();
@@ -150,12 +155,12 @@ impl Responses {
     }
 
     /// Returns a document, or `None` if no configuration is current yet.
-    pub(super) fn document(&self, document: Document) -> Option<Bytes> {
+    pub(super) fn document(&self, document: Document, audience: Audience) -> Option<Bytes> {
         let mut cache = self.cache();
         let snapshot = self.snapshots.borrow();
         let service = snapshot.config.as_ref()?;
         let status = document.shows_status().then_some(&snapshot.status);
-        let cached = cache.documents.get_mut(document as usize)?;
+        let cached = cache.of(audience).documents.get_mut(document as usize)?;
         Some(cached.get(
             |key| key.service.as_ptr() == Arc::as_ptr(service) && key.status.as_ref() == status,
             || {
@@ -163,7 +168,10 @@ impl Responses {
                     service: Arc::downgrade(service),
                     status: status.cloned(),
                 };
-                (key, self.build(document, service, &snapshot))
+                (
+                    key,
+                    self.build(document, audience, service, &snapshot.status),
+                )
             },
         ))
     }
@@ -205,12 +213,12 @@ impl Responses {
         self.cache().members.get(|cached| cached.is(&key), build)
     }
 
-    /// Returns `/v1/config`, or `null` if redacted.
-    pub(super) fn values(&self) -> Bytes {
-        if self.is_redacted() {
+    /// Returns `/v1/config`, or `null` if the audience gets no values.
+    pub(super) fn values(&self, audience: Audience) -> Bytes {
+        if !self.shows_values(audience) {
             return json(&());
         }
-        let values = self.document(Document::Values);
+        let values = self.document(Document::Values, audience);
         values.unwrap_or_else(|| json(&Values::default()))
     }
 
@@ -237,16 +245,27 @@ impl Responses {
         health::response(&snapshot, audience, &mut self.cache().health)
     }
 
-    fn build(&self, document: Document, service: &CurrentConfig, snapshot: &Snapshot) -> Bytes {
-        let cfg = || match self.redaction {
-            Redaction::Redacted => None,
-            Redaction::Plain => Some(service.redacted_cfg()),
+    fn build(
+        &self,
+        document: Document,
+        audience: Audience,
+        service: &CurrentConfig,
+        status: &Status,
+    ) -> Bytes {
+        let cfg = self.shows_values(audience).then(|| service.redacted_cfg());
+        let item = || {
+            let mut item = Item::new(service, status, cfg);
+            if audience == Audience::Public {
+                item.pkg.env.clear();
+            }
+            item
         };
         match document {
-            Document::List => json(&[Item::new(service, &snapshot.status, cfg())]),
-            Document::Item => json(&Item::new(service, &snapshot.status, cfg())),
-            Document::Config => json(&cfg()),
-            Document::Census => json(&Census::new(service)),
+            Document::List => json(&[item()]),
+            Document::Item => json(&item()),
+            Document::Config => json(&cfg),
+            Document::Census if cfg.is_some() => json(&Census::new(service)),
+            Document::Census => json(&Census::new(service).without_values()),
             Document::Values => json(&*service.values),
         }
     }

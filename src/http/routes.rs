@@ -161,19 +161,23 @@ fn is_verbose(query: Option<&str>) -> bool {
 }
 
 /// Like Habitat, returns 404 rather than 405 for methods other than GET.
-async fn services(State(responses): Shared, method: Method) -> HttpResponse {
+async fn services(
+    State(responses): Shared,
+    Client(audience): Client,
+    method: Method,
+) -> HttpResponse {
     if method != Method::GET {
         return reply::empty(StatusCode::NOT_FOUND);
     }
-    reply::document(responses.document(Document::List))
+    reply::document(responses.document(Document::List, audience))
 }
 
 /// Like Habitat, returns 404 if redaction is enabled.
-async fn census(State(responses): Shared) -> HttpResponse {
+async fn census(State(responses): Shared, Client(audience): Client) -> HttpResponse {
     if responses.is_redacted() {
         return reply::empty(StatusCode::NOT_FOUND);
     }
-    reply::document(responses.document(Document::Census))
+    reply::document(responses.document(Document::Census, audience))
 }
 
 async fn metrics(State(responses): Shared) -> HttpResponse {
@@ -225,8 +229,8 @@ async fn members(State(responses): Shared) -> HttpResponse {
     reply::native(StatusCode::OK, JSON, responses.members())
 }
 
-async fn values(State(responses): Shared) -> HttpResponse {
-    reply::native(StatusCode::OK, JSON, responses.values())
+async fn values(State(responses): Shared, Client(audience): Client) -> HttpResponse {
+    reply::native(StatusCode::OK, JSON, responses.values(audience))
 }
 
 async fn follow(
@@ -281,8 +285,8 @@ fn service_resource(
         return reply::empty(StatusCode::NOT_FOUND);
     }
     match part {
-        Part::Item => reply::document(responses.document(Document::Item)),
-        Part::Config => reply::document(responses.document(Document::Config)),
+        Part::Item => reply::document(responses.document(Document::Item, audience)),
+        Part::Config => reply::document(responses.document(Document::Config, audience)),
         Part::Health => responses.health(audience),
     }
 }

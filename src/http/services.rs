@@ -60,7 +60,7 @@ pub struct Item<'a> {
 }
 
 impl<'a> Item<'a> {
-    /// Builds the entry for the current configuration. `cfg` is `None` if redaction is enabled.
+    /// Builds the entry for the current configuration. `cfg` is `None` if the client gets no values.
     pub fn new(service: &'a CurrentConfig, status: &Status, cfg: Option<&'a Value>) -> Item<'a> {
         let settings = &service.settings;
         let metadata = &service.package.metadata;

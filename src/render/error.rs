@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use kubesup_settings::private::Audience;
+
 use crate::package::location::{Located, Location};
 use crate::package::problems::{MAX_PROBLEMS, truncate_middle};
 
@@ -10,22 +12,23 @@ use crate::package::problems::{MAX_PROBLEMS, truncate_middle};
 /// The underlying error can quote a whole document. The message is therefore formatted and truncated when the error is
 /// created, which keeps that work and that memory away from the supervising thread.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
+#[error("{}", Audience::Trusted.view(.message))]
 pub struct ConfigError {
     /// The kind of input that is invalid.
     pub kind: ConfigErrorKind,
     location: Option<Location>,
     line: Option<usize>,
+    /// The message, with its private text marked.
     message: String,
 }
 
 impl ConfigError {
-    fn new(kind: ConfigErrorKind, error: &impl fmt::Display) -> ConfigError {
+    fn new(kind: ConfigErrorKind, message: &str) -> ConfigError {
         ConfigError {
             kind,
             location: None,
             line: None,
-            message: truncate_middle(&error.to_string()),
+            message: truncate_middle(message),
         }
     }
 }
@@ -74,7 +77,7 @@ impl ConfigErrors {
         kind: ConfigErrorKind,
         errors: impl IntoIterator<Item = impl fmt::Display>,
     ) -> ConfigErrors {
-        ConfigErrors::collect(errors, |error| ConfigError::new(kind, &error))
+        ConfigErrors::collect(errors, |error| ConfigError::new(kind, &error.to_string()))
     }
 
     /// Collects errors like [`ConfigErrors::of`], and keeps their locations.
@@ -85,7 +88,7 @@ impl ConfigErrors {
         ConfigErrors::collect(errors, |error| ConfigError {
             location: error.location().cloned(),
             line: error.line(),
-            ..ConfigError::new(kind, &error)
+            ..ConfigError::new(kind, &error.marked())
         })
     }
 
@@ -114,7 +117,13 @@ impl ConfigErrors {
 
     /// Returns one line for each error, followed by a count of any omitted errors.
     pub fn lines(&self) -> Vec<String> {
-        let mut lines: Vec<String> = self.errors.iter().map(ConfigError::to_string).collect();
+        let view = |line: &String| Audience::Trusted.view(line).into_owned();
+        self.marked_lines().iter().map(view).collect()
+    }
+
+    /// Returns [`ConfigErrors::lines`] with their private text marked, for messages that other Pods can read.
+    pub fn marked_lines(&self) -> Vec<String> {
+        let mut lines: Vec<String> = self.errors.iter().map(|it| it.message.clone()).collect();
         if self.omitted > 0 {
             lines.push(format!("and {} more", self.omitted));
         }

@@ -124,7 +124,7 @@ impl UpdateError {
     /// Returns one truncated line for each error.
     pub(crate) fn lines(&self) -> Vec<String> {
         let lines = match self {
-            UpdateError::Config(errors) => errors.lines(),
+            UpdateError::Config(errors) => errors.marked_lines(),
             UpdateError::RenderTimeout(timeout) => vec![format!(
                 "cannot render the configuration: timed out after {timeout:?}; give kubesup more CPU, or \
                  shorten the loops in the templates"

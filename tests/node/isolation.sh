@@ -75,7 +75,7 @@ WORKLOAD
 }
 
 as_root() { k exec $pod -c main -- /bin/sh -c "$1"; }
-config() { curl -fsS --max-time 5 "http://$(k get pod $pod -o 'jsonpath={.status.podIP}'):9631/services/hostile/default/config"; }
+config() { as_root '/proc/1/exe config --live'; }
 
 assert_attack_fails() { # RESTART_COUNT
   local log config

@@ -1,5 +1,6 @@
-//! Tests that other Pods cannot read the output of the program and its hooks.
+//! Tests that other Pods cannot read configuration values, or the output of the program and its hooks.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -47,18 +48,6 @@ const QUOTING: [&str; 6] = [
     WATCH,
     HEALTH,
 ];
-const OTHERS: [&str; 10] = [
-    "/",
-    "/livez",
-    "/readyz",
-    "/metrics",
-    "/census",
-    "/services",
-    "/services/demo/default",
-    "/services/demo/default/config",
-    "/v1/members",
-    "/v1/config",
-];
 
 /// Returns the complete response to a client at another address. A stream ends when it is idle.
 fn get_as_neighbor(kubesup: &Kubesup, path: &str, headers: &str) -> String {
@@ -66,12 +55,22 @@ fn get_as_neighbor(kubesup: &Kubesup, path: &str, headers: &str) -> String {
     get_from([127, 0, 0, 6], "localhost", kubesup, path, headers)
 }
 
+/// Returns every path of the `OpenAPI` description, and the variants with a query.
+fn all_paths() -> BTreeSet<String> {
+    let description = include_str!("../../config/schemas/openapi.json");
+    let description: Value = serde_json::from_str(description).expect("JSON");
+    let paths = description["paths"].as_object().expect("paths").keys();
+    paths
+        .map(|path| path.replace("{svc}/{group}", "demo/default"))
+        .map(|path| path.replace("/{org}", ""))
+        .chain(QUOTING.map(str::to_owned))
+        .collect()
+}
+
 /// Returns the responses of all routes to a client at another address.
 pub(super) fn neighbor_responses(kubesup: &Kubesup) -> Vec<String> {
-    let paths = QUOTING.iter().chain(&OTHERS);
-    paths
-        .map(|path| get_as_neighbor(kubesup, path, ""))
-        .collect()
+    let get = |path: &String| get_as_neighbor(kubesup, path, "");
+    all_paths().iter().map(get).collect()
 }
 
 fn get_from(source: [u8; 4], host: &str, kubesup: &Kubesup, path: &str, headers: &str) -> String {
@@ -231,6 +230,72 @@ fn secrets_in_output_reach_no_event_and_no_neighbor() {
         "{log}"
     );
     assert!(!log.contains(START_MARK), "{log}");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn config_map_content_reaches_no_event_and_no_neighbor() {
+    let namespace = Namespace::granting(&[
+        json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]}),
+        json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}),
+    ]);
+    namespace.config_map("demo", json!({"greeting": MARKER}));
+    namespace.config_map("templates", json!({"a.conf": MARKER}));
+    namespace.config_map("hooks", json!({"init": format!("#!/bin/sh\n# {MARKER}\n")}));
+    namespace.config_map("other", json!({"OTHER": MARKER}));
+    namespace.pod(json!({
+        "kubesup.dev/config": "demo", "kubesup.dev/templates": "templates", "kubesup.dev/hooks": "hooks",
+        "kubesup.dev/env": "other", "kubesup.dev/files": "other",
+    }));
+    namespace.address(POD, "10.1.0.1");
+    let package = demo_package();
+    package
+        .write("EXPORTS", "greeting=greeting\n")
+        .write("RUNTIME_ENVIRONMENT", &format!("PACKAGED={MARKER}\n"));
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    kubesup.wait_ready();
+
+    let events = || {
+        let events = block_on(namespace.api::<Event>().list(&ListParams::default()));
+        format!("{:?}", events.expect("Events").items)
+    };
+    // Returns the paths at which localhost gets the marker. Its request comes first, and fills the response cache.
+    let assert_private = || {
+        let mut revealing = all_paths();
+        revealing.retain(|path| {
+            let trusted = get_from([127, 0, 0, 1], "localhost", &kubesup, path, "");
+            let public = get_as_neighbor(&kubesup, path, "");
+            assert!(!public.contains(MARKER), "{path}: {public}");
+            assert_eq!(public.lines().next(), trusted.lines().next(), "{path}");
+            trusted.contains(MARKER)
+        });
+        assert!(!events().contains(MARKER), "{}", events());
+        Vec::from_iter(revealing)
+    };
+    let service = "/services/demo/default";
+    let config = format!("{service}/config");
+    let with_values = ["/census", "/services", service, &config, "/v1/config"];
+    assert_eq!(assert_private(), with_values);
+
+    // Each edit is rejected with an error that quotes it.
+    let edits = [
+        ("demo", "server.port", "@"),
+        ("demo", "a.yaml", "a: !!int @"),
+        ("templates", "b.conf", "{{none cfg.a[0] \"@\"}}"),
+        ("templates", "c.conf", "{{required \"@\" cfg.none}}"),
+        ("hooks", "post-run", "#!/@\n"),
+    ];
+    for (number, (name, key, text)) in edits.into_iter().enumerate() {
+        let marker = format!("{MARKER}{number}");
+        namespace.config_map(name, json!({key: text.replace('@', &marker)}));
+        let status = || kubesup.get("/v1/status").1;
+        wait_until(key, status, |status| status.contains(&marker));
+        wait_until(key, events, |events| events.contains(key));
+        assert_private();
+        namespace.config_map(name, json!({}));
+        kubesup.wait_readyz("[+]config ok");
+    }
+    assert!(!kubesup.log().contains(START_MARK), "{}", kubesup.log());
 }
 
 #[test]

@@ -366,7 +366,7 @@ function revisionLines({latest, applied, signaled, stable, rejected, failed}) {
 function configSection([config, {generation, drifted}, revisions]) {
   const revision = revisionLines(revisions);
   const drift = drifted.length > 0 && el('div', {class: 'problem spaced'}, el('p', {class: 'is-warn'}, el('strong', null, 'Files changed by another process')), el('div', null, lineList('drifted', drifted)));
-  if (!config) return [revision, drift, el('p', {class: 'muted'}, 'Redacted because HAB_FEAT_REDACT_HTTP is set.')];
+  if (!config) return [revision, drift, el('p', {class: 'muted'}, 'Redacted. The values need kubectl port-forward or the token, and HAB_FEAT_REDACT_HTTP must not be set.')];
   if (!config.values.length) return [revision, drift, el('p', {class: 'muted'}, generation ? 'No template values are set. This page does not show the content of files.' : 'No configuration has been accepted yet.')];
   const [rows, footer] = limitRows('config', config.values, config.omitted_values, 'kubesup config --explain');
   return [revision, drift, table('Configuration', [['Key', 'mono third'], ['Value', 'mono third'], ['Source', 'muted wide']],

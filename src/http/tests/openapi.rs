@@ -187,8 +187,7 @@ fn habitat_routes(builder: &mut DocumentBuilder) {
         let specs = |specific: &[ResponseSpec]| [specific, &others].concat();
         let service = specs(&[(200, "The service", item.clone()), NOT_RENDERED]);
         builder.route(group, "Get a service", &[], &service);
-        let description =
-            "The cfg values that templates see, or null if HAB_FEAT_REDACT_HTTP is set";
+        let description = "The cfg values that templates see, or null for an untrusted client or with HAB_FEAT_REDACT_HTTP";
         let merged = specs(&[(200, description, config.clone()), NOT_RENDERED]);
         let path = format!("{group}/config");
         builder.route(
@@ -255,7 +254,7 @@ fn native_routes(builder: &mut DocumentBuilder) {
     let values = builder.json::<Option<Values>>();
     let specs = [(
         200,
-        "The values, or null if HAB_FEAT_REDACT_HTTP is set",
+        "The values, or null for an untrusted client or with HAB_FEAT_REDACT_HTTP",
         values,
     )];
     let summary = "List the current configuration values and the source of each";

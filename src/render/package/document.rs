@@ -15,6 +15,7 @@ mod type_check;
 use std::collections::btree_map;
 use std::fmt;
 
+use kubesup_settings::private::Audience;
 use kubesup_state::file_keys::is_file;
 use kubesup_state::{Blob, Document, Sensitivity};
 pub use parse::{Format, parse};
@@ -85,20 +86,23 @@ impl fmt::Display for Position {
 
 /// An error in a configuration layer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "cannot load {origin}{}: {reason}",
-    .position.map(|position| format!(", {position}")).unwrap_or_default()
-)]
+#[error("{}", Audience::Trusted.view(&self.marked()))]
 pub struct LayerError {
     /// The file, the variable or the key that is invalid.
     pub origin: Location,
     /// The position in the document.
     pub position: Option<Position>,
-    /// The cause and the suggested fix, on one line.
+    /// The cause and the suggested fix, on one line. Text that can quote a value is marked as private.
     pub reason: String,
 }
 
 impl Located for LayerError {
+    fn marked(&self) -> String {
+        let position = self.position.map(|position| format!(", {position}"));
+        let (origin, position) = (&self.origin, position.unwrap_or_default());
+        format!("cannot load {origin}{position}: {}", self.reason)
+    }
+
     fn location(&self) -> Option<&Location> {
         Some(&self.origin)
     }
@@ -193,7 +197,7 @@ impl<'a> Documents<'a> {
                     self.collector.omitted += omitted;
                 }
                 Ok(Err(LayerParseError::Malformed(error))) => {
-                    let reason = reason(self.document, format, error.reason);
+                    let reason = reason(self.document, format, error.marked_reason());
                     self.collector.add(key, error.position, reason);
                 }
                 Err(reason) => self.collector.add(key, None, reason),

@@ -69,7 +69,7 @@ impl Layers {
         let table = parse(Format::Toml, &source.text).map_err(|error| LayerError {
             origin: source.origin.clone(),
             position: error.position,
-            reason: error.reason,
+            reason: error.marked_reason(),
         })?;
         self.push(Layer {
             origin: Origin::Named(source.origin.clone()),
@@ -164,9 +164,10 @@ impl Layers {
 
 /// Formats a parse error with its position.
 fn with_position(error: &ParseError) -> String {
+    let reason = error.marked_reason();
     match error.position {
-        Some(position) => format!("{position}: {}", error.reason),
-        None => error.reason.clone(),
+        Some(position) => format!("{position}: {reason}"),
+        None => reason,
     }
 }
 

@@ -66,4 +66,9 @@ pub trait Located: fmt::Display {
     fn line(&self) -> Option<usize> {
         None
     }
+
+    /// Returns the message, in which any text that can quote the input is [marked as private](kubesup_settings::private).
+    fn marked(&self) -> String {
+        self.to_string()
+    }
 }

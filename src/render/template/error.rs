@@ -2,6 +2,7 @@
 
 use handlebars::{RenderError, RenderErrorReason, TemplateErrorReason};
 use kubesup_settings::printable::one_line;
+use kubesup_settings::private::{self, Audience};
 
 use super::helpers::unknown_helper_message;
 use super::limits::Exceeded;
@@ -14,7 +15,7 @@ use crate::package::problems::truncate_middle;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// The template has a syntax error.
-    #[error("cannot parse template: {origin}{}: {reason}", at(*line, *column))]
+    #[error("cannot parse template: {origin}{}: {}", at(*line, *column), Audience::Trusted.view(reason))]
     Parse {
         /// The origin of the template.
         origin: Location,
@@ -22,11 +23,11 @@ pub enum TemplateError {
         line: Option<usize>,
         /// The 1-based column.
         column: Option<usize>,
-        /// The parser's message.
+        /// The parser's message, marked as private if it can quote more than a name.
         reason: String,
     },
     /// The template failed to render.
-    #[error("cannot render template: {origin}{}: {reason}", at(*line, *column))]
+    #[error("cannot render template: {origin}{}: {}", at(*line, *column), Audience::Trusted.view(reason))]
     Render {
         /// The origin of the template.
         origin: Location,
@@ -34,7 +35,7 @@ pub enum TemplateError {
         line: Option<usize>,
         /// The 1-based column.
         column: Option<usize>,
-        /// The message from the helper or the engine.
+        /// The message from the helper or the engine, marked as private if it can quote more than a name.
         reason: String,
     },
     /// Blocks or subexpressions exceed the nesting limit, which prevents a stack overflow.
@@ -141,6 +142,22 @@ fn at(line: Option<usize>, column: Option<usize>) -> String {
 }
 
 impl Located for TemplateError {
+    fn marked(&self) -> String {
+        let message = self.to_string();
+        match self {
+            TemplateError::Parse { reason, .. } | TemplateError::Render { reason, .. } => {
+                let start = message.strip_suffix(&*Audience::Trusted.view(reason));
+                format!("{}{reason}", start.unwrap_or_default())
+            }
+            // These messages quote a whole tag.
+            TemplateError::OldPath { .. } | TemplateError::JoinedLines { .. } => {
+                let (start, tag) = message.split_at(message.find("{{").unwrap_or_default());
+                format!("{start}{}", private::mark(tag))
+            }
+            _ => message,
+        }
+    }
+
     fn line(&self) -> Option<usize> {
         match self {
             TemplateError::Parse { line, .. }
@@ -182,7 +199,7 @@ impl TemplateError {
             reason: match error.reason() {
                 // The parser's message lists the names of grammar rules.
                 TemplateErrorReason::InvalidSyntax(_) => INVALID_SYNTAX.to_owned(),
-                reason => one_line(&reason.to_string()),
+                reason => private::mark(&one_line(&reason.to_string())),
             },
         }
     }
@@ -206,7 +223,7 @@ impl TemplateError {
             RenderErrorReason::ParamNotFoundForIndex(helper, index) => {
                 format!("{helper}: argument {} is missing", index + 1)
             }
-            reason => one_line(&reason.to_string()),
+            reason => private::mark(&one_line(&reason.to_string())),
         };
         TemplateError::Render {
             origin: origin.clone(),

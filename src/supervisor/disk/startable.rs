@@ -10,6 +10,7 @@ use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::renderer::RenderedConfig;
 use kubesup_service::DiskError;
+use kubesup_settings::private;
 
 use super::Disk;
 
@@ -32,9 +33,14 @@ impl Disk {
                 && self.on_disk.get(file) != Some(text)
                 && let Some(error) = lookup.error(text)
             {
+                let mut cause = sanitize(&error, text, config);
+                // An error about the interpreter quotes the hook's first line.
+                if shebang(text).is_ok() {
+                    cause = private::mark(&cause);
+                }
                 errors.push(DiskError::Hook {
                     name: name.to_owned(),
-                    cause: sanitize(&error, text, config),
+                    cause,
                 });
             }
         }

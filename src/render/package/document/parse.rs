@@ -2,6 +2,7 @@
 //!
 //! No input causes a stack overflow or a panic.
 
+use kubesup_settings::private;
 use serde::de::DeserializeSeed;
 use serde_json::{Map, Value};
 
@@ -51,6 +52,18 @@ pub struct ParseError {
     /// The error message, on one line.
     pub reason: String,
 }
+
+impl ParseError {
+    /// Returns the reason, marked as private if it can quote the document.
+    pub(crate) fn marked_reason(&self) -> String {
+        if self.reason == TAB_INDENT {
+            return self.reason.clone();
+        }
+        private::mark(&self.reason)
+    }
+}
+
+const TAB_INDENT: &str = "the line is indented with a tab; YAML requires spaces";
 
 /// Parses a document whose top level is a table. An empty or null document yields an empty table.
 pub fn parse(format: Format, text: &str) -> Result<Map<String, Value>, ParseError> {
@@ -243,7 +256,7 @@ fn explain_tab_indent(text: &str, error: ParseError) -> ParseError {
     if !indent.is_some_and(|indent| indent.contains('\t')) {
         return error;
     }
-    let reason = "the line is indented with a tab; YAML requires spaces".to_owned();
+    let reason = TAB_INDENT.to_owned();
     ParseError { reason, ..error }
 }
 

@@ -3,7 +3,7 @@
 //! Each key sets one scalar. The type comes from the same path in the lower layers and is never inferred from the
 //! string.
 
-use kubesup_settings::truncate;
+use kubesup_settings::{private, truncate};
 use kubesup_state::Sensitivity;
 use serde_json::{Map, Number, Value};
 
@@ -82,7 +82,7 @@ fn typed(
         format!(
             "{} is not {expected_type}, which is the type of {key} in a lower layer; use {example}",
             match sensitivity {
-                Sensitivity::Public => quote_truncated(text),
+                Sensitivity::Public => private::mark(&quote_truncated(text)),
                 Sensitivity::Secret => "the value".to_owned(),
             }
         )
