@@ -18,6 +18,9 @@ rules:
     resources: [configmaps]
     resourceNames: [blackbox-templates]
     verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

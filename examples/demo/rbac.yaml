@@ -1,4 +1,4 @@
-# The minimum permissions for the demo. The rules for Pods and EndpointSlices cover the whole namespace, because the
+# The permissions for the demo. The rules for Pods, EndpointSlices and Events cover the whole namespace, because the
 # object names are not known in advance. The ConfigMap rules cover only demo-config and the rollout state.
 apiVersion: v1
 kind: ServiceAccount
@@ -31,6 +31,9 @@ rules:
     resources: [statefulsets]
     resourceNames: [demo]
     verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,4 +1,5 @@
-# Allows kubesup to watch Pods, EndpointSlices, one ConfigMap and the StatefulSet, and to update the rollout state.
+# Allows kubesup to watch Pods, EndpointSlices, one ConfigMap and the StatefulSet, to update the rollout state, and
+# to record Events.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -30,6 +31,9 @@ rules:
     resources: [statefulsets]
     resourceNames: [etcd]
     verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

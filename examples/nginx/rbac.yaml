@@ -1,4 +1,5 @@
-# Allows kubesup to watch Pods, EndpointSlices, one ConfigMap and the bound Service, and to update the rollout state.
+# Allows kubesup to watch Pods, EndpointSlices, one ConfigMap and the bound Service, to update the rollout state, and
+# to record Events.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -34,6 +35,9 @@ rules:
     resources: [services]
     resourceNames: [web]
     verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,6 +1,6 @@
-# Allows kubesup to watch Pods, EndpointSlices and one ConfigMap, to update the group's Lease and rollout state, and to
-# patch Pods. For an account with the label below, manifests/components/role-label/policy.yaml restricts each Pod to
-# patching its own role label.
+# Allows kubesup to watch Pods, EndpointSlices and one ConfigMap, to update the group's Lease and rollout state, to
+# record Events, and to patch Pods. For an account with the label below, manifests/components/role-label/policy.yaml
+# restricts each Pod to patching its own role label.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -40,6 +40,9 @@ rules:
     resources: [leases]
     resourceNames: [kubesup.redis.default]
     verbs: [list, watch, create, update]
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

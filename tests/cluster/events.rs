@@ -31,7 +31,19 @@ fn events(namespace: &Namespace<'_>) -> Vec<(String, i32)> {
     let events = block_on(namespace.api::<Event>().list(&ListParams::default())).expect("events");
     let text = |event: Event| {
         assert_eq!(event.regarding.expect("a Pod").name.as_deref(), Some(POD));
-        let count = event.series.map_or(1, |series| series.count);
+        // kubectl sorts Events by the older fields.
+        let created = event.event_time.expect("a time").0;
+        let series = event.series.map(|it| (it.count, it.last_observed_time.0));
+        let (count, observed) = series.unwrap_or((1, created));
+        let older = [
+            event.deprecated_first_timestamp,
+            event.deprecated_last_timestamp,
+        ];
+        assert_eq!(
+            older.map(|time| time.map(|time| time.0.as_second())),
+            [created, observed].map(|time| Some(time.as_second()))
+        );
+        assert_eq!(event.deprecated_count, Some(count));
         let (type_, reason) = (
             event.type_.expect("a type"),
             event.reason.expect("a reason"),

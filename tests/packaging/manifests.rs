@@ -82,8 +82,18 @@ fn base_and_demo_grant_exactly_documented_rules() {
         "cannot find the documented rules: {documented:?}"
     );
     assert_eq!(granted("manifests/base"), documented);
-    let with_rollout = &documented | &stateful_set_rollout();
-    assert_eq!(granted("examples/demo"), with_rollout);
+    let optional = &stateful_set_rollout() | &granted("manifests/components/events");
+    assert_eq!(granted("examples/demo"), &documented | &optional);
+}
+
+#[test]
+fn every_example_role_allows_events() {
+    let events = granted("manifests/components/events");
+    for entry in std::fs::read_dir(root("examples")).expect("a directory") {
+        let name = entry.expect("an entry").file_name();
+        let rules = granted(&format!("examples/{}", name.display()));
+        assert!(rules.is_empty() || rules.is_superset(&events), "{name:?}");
+    }
 }
 
 #[test]
@@ -188,6 +198,7 @@ fn redis_example_grants_base_leader_and_label_rules() {
     used.extend(granted("manifests/components/leader"));
     used.extend(stateful_set_rollout());
     used.extend(granted("manifests/components/role-label"));
+    used.extend(granted("manifests/components/events"));
     assert_eq!(granted("examples/redis"), used);
 }
 

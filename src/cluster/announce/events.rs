@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Event, EventSeries, ObjectReference};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, Time};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use kubesup_os::clock;
@@ -143,7 +143,8 @@ async fn write(
             count: Some(*count),
             last_observed_time: Some(now.clone()),
         };
-        let patch = Patch::Merge(json!({"series": series}));
+        let patch =
+            Patch::Merge(json!({"series": series, "count": *count, "lastTimestamp": Time(now.0)}));
         let patched = api.patch(name, &PatchParams::default(), &patch).await;
         match patched {
             // The Event has expired, so create a new Event.
@@ -170,6 +171,10 @@ fn event(local_pod: &LocalPod, pod_event: &PodEvent, now: MicroTime) -> Event {
             ..ObjectMeta::default()
         },
         action: Some("Supervise".to_owned()),
+        // kubectl sorts Events by these older fields.
+        count: Some(1),
+        first_timestamp: Some(Time(now.0)),
+        last_timestamp: Some(Time(now.0)),
         event_time: Some(now),
         message: Some(pod_event.text.clone()),
         reason: Some(pod_event.reason.to_owned()),
