@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use http::StatusCode;
 use k8s_openapi::api::core::v1::{Container, Pod, Service};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kube::api::ListParams;
+use kube::api::{ListParams, LogParams};
 use kube::client::UpgradeConnectionError;
 use kube::{Api, Client};
 use kubesup_rollout::WorkloadRef;
@@ -242,6 +242,17 @@ impl Cluster {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
         let selected = ListParams::default().labels(labels);
         Ok(access::with_timeout(api.list(&selected)).await?.items)
+    }
+
+    /// Returns the last lines of a container's log, if the caller has `get` on `pods/log`.
+    pub async fn log(&self, pod: &str, container: &str, lines: i64) -> Option<String> {
+        let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
+        let parameters = LogParams {
+            container: Some(container.to_owned()),
+            tail_lines: Some(lines),
+            ..LogParams::default()
+        };
+        access::with_timeout(api.logs(pod, &parameters)).await.ok()
     }
 
     /// Forwards a Pod port. Requires `get` and `create` on `pods/portforward`.

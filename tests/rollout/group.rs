@@ -65,7 +65,7 @@ const HOOKS: [(&str, &str); 4] = [
 
 pub struct Group {
     pub namespace: Namespace<'static>,
-    package: TestDir,
+    pub package: TestDir,
     journals: TestDir,
     /// The annotations of the Pod template.
     pub annotations: Value,
@@ -249,12 +249,17 @@ impl Group {
 
     /// Reports in the Deployment's status that all Pods have its template.
     pub fn finish_update(&self) {
+        self.report_updated(self.pods.len());
+    }
+
+    /// Reports in the Deployment's status that this many Pods have its template.
+    pub fn report_updated(&self, updated: usize) {
         let api = self.namespace.api::<Deployment>();
         let deployment = block_on(api.get("demo")).expect("the Deployment");
         let patch = Patch::Merge(json!({"status": {
             "observedGeneration": deployment.metadata.generation,
             "replicas": self.pods.len(),
-            "updatedReplicas": self.pods.len(),
+            "updatedReplicas": updated,
         }}));
         block_on(api.patch_status("demo", &PatchParams::default(), &patch)).expect("patched");
     }
@@ -560,7 +565,7 @@ impl Drop for Group {
     }
 }
 
-fn run(kubeconfig: &Path, namespace: &str, arguments: &[&str]) -> Outcome {
+pub fn run(kubeconfig: &Path, namespace: &str, arguments: &[&str]) -> Outcome {
     command(
         &[arguments, &["-n", namespace]].concat(),
         &[("KUBECONFIG", &kubeconfig.display().to_string())],

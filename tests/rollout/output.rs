@@ -1,15 +1,17 @@
 //! Tests how the commands, the API, Events, metrics and the web page describe a rollout.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 
 use super::assert_outcome;
-use super::group::{ALL_VERBS, Group};
+use super::group::{ALL_VERBS, Group, run};
 use crate::support::api_server::{ApiServer, User};
 use crate::support::browser::Browser;
 use crate::support::forwarding::{ForwardedPod, PortForwardServer};
 use crate::support::namespace::Namespace;
-use crate::support::{repository, wait_until};
+use crate::support::{repository, wait_for, wait_until};
 
 impl Group {
     /// Returns an API server that can forward the ports of the first two Pods.
@@ -230,6 +232,87 @@ fn wait_succeeds_only_for_new_config_map_name_with_available_pods() {
     assert_outcome(&group.wait("4s"), 1, "did not finish within 4s");
     group.fail(&[]);
     assert_outcome(&group.wait("3m"), 0, &success);
+}
+
+/// Starts a rolling update of one Pod, whose replacement `demo-1` has this file in its package.
+fn release(file: &str, text: &str) -> Group {
+    let mut group = Group::new(1);
+    group.package.write(file, text);
+    group.annotations["kubesup.dev/rollout-timeout"] = json!("1s");
+    group.annotations["kubesup.dev/restart-budget"] = json!("unlimited");
+    group.deploy(1);
+    // The controller has not observed the new template.
+    assert_outcome(&group.wait("4s"), 1, "did not finish within 4s");
+    group.create_pod(1);
+    group.report_updated(1);
+    group
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn failed_release_shows_error_of_new_pod() {
+    for (file, text, error) in [
+        ("config/typo", "{{toJsn 1}}", "unknown helper toJsn"),
+        (
+            "hooks/run",
+            "#!/bin/sh\necho unknown directive\necho exiting\nexit 1\n",
+            "unknown directive",
+        ),
+        (
+            "hooks/health-check",
+            "#!/bin/sh\necho no database\nexit 2\n",
+            "no database",
+        ),
+    ] {
+        let mut group = release(file, text);
+        let server = group.forwarding_server();
+        let arguments = ["rollout", "status", "deployment/demo"];
+        group.until(
+            error,
+            |group| group.run_with(&server.kubeconfig(), &arguments),
+            |outcome| outcome.stdout.contains(error),
+        );
+        let arguments = [&arguments[..], &["--wait", "--timeout=2m"]].concat();
+        let outcome = group.run_with(&server.kubeconfig(), &arguments);
+        assert_outcome(&outcome, 1, "update of deployment/demo failed on demo-1: ");
+        assert!(outcome.log.contains(error), "{outcome:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn crash_loop_fails_release_without_port_forwarding() {
+    let group = release("hooks/run", "#!/bin/sh\nexit 7\n");
+    let kubeconfig = group.namespace.server.kubeconfig(User::Kubesup);
+    let name = group.namespace.name.clone();
+    let arguments = [
+        "rollout",
+        "status",
+        "deployment/demo",
+        "--wait",
+        "--timeout=2m",
+    ];
+    let outcome = std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| run(&kubeconfig, &name, &arguments));
+        let mut restarts = 0;
+        wait_for("the command exits", Duration::from_secs(180), || {
+            restarts += 1;
+            let container = json!({
+                "name": "demo", "image": "demo", "imageID": "", "ready": false, "restartCount": restarts,
+                "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+                "lastState": {"terminated": {"exitCode": 7, "message": "the program exited with status 7\n"}},
+            });
+            let status = json!({"containerStatuses": [container]});
+            group.namespace.status("demo-1", status);
+            waiting.is_finished().then_some(()).ok_or(restarts)
+        });
+        waiting.join().expect("an outcome")
+    });
+    assert_outcome(
+        &outcome,
+        1,
+        "failed on demo-1: the program exited with status 7",
+    );
 }
 
 #[test]

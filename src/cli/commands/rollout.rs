@@ -6,18 +6,21 @@ mod program_error;
 mod progress;
 mod report;
 mod selected;
+mod unready;
 
 use std::io::Write as _;
 use std::time::Duration;
 
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
+use kubesup_cluster::workload;
 use kubesup_rollout::{CommandError, Event, Patch, RolloutPhase, RolloutState};
 use kubesup_settings::printable;
 use progress::{POLL_INTERVAL, print_new};
 use report::{Owner, Report};
 use selected::SelectedGroup;
 use tokio::time::{Instant, sleep, timeout_at};
+use unready::{Condition, UnreadyPod};
 
 use super::failure::{EXIT_FAILURE, Failure, exit_code};
 use super::inspect::print;
@@ -39,6 +42,11 @@ const MAX_ATTEMPTS: usize = 10;
 ///
 /// A Pod joins within ten seconds after its Role has been applied.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How often `kubesup rollout status --wait` asks a Pod why it is not ready.
+///
+/// Each query forwards a port, and most Pods are ready before the first one.
+const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The exit status of `kubesup rollout status --wait` if a program has not confirmed its reload.
 const EXIT_UNCONFIRMED: i32 = 3;
@@ -99,10 +107,16 @@ async fn wait(
             report?
         }
     };
-    group.add_details(&mut report).await;
-    if let Some(lines) = failure::lines(&report) {
+    let message =
+        if let (Some(pod), Some(object)) = (&report.details.unready, report.owner.object()) {
+            Some(pod.failure(&workload::argument(&object.workload.reference)))
+        } else {
+            group.add_details(&mut report).await;
+            failure::lines(&report).map(|lines| lines.join("\n"))
+        };
+    if let Some(message) = message {
         // A closed pipe is not an error.
-        let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
+        let _ = writeln!(std::io::stderr(), "{message}");
         return Ok(EXIT_FAILURE);
     }
     print_new(report.lines(), &mut printed)?;
@@ -113,7 +127,8 @@ async fn wait(
     })
 }
 
-/// Prints each step, and returns the first report with a result that was read after `earliest`.
+/// Prints each step, and returns the first report with a result that was read after `earliest`. The report has
+/// an unready Pod only if that Pod has failed the rolling update.
 async fn poll(
     group: &SelectedGroup<'_>,
     earliest: Instant,
@@ -121,6 +136,7 @@ async fn poll(
 ) -> Result<Report, Failure> {
     let mut silent: Option<(String, Instant)> = None;
     let started = Instant::now();
+    let mut tracker = UnreadyTracker::new();
     loop {
         let is_early = Instant::now() < earliest;
         match group.report().await {
@@ -129,7 +145,10 @@ async fn poll(
                 owner: Owner::Forbidden(error),
                 ..
             }) => return Err(error.into()),
-            Ok(report) if report.phase() == RolloutPhase::Progressing => {
+            Ok(mut report) if report.phase() == RolloutPhase::Progressing => {
+                if Box::pin(tracker.has_failed(group, &mut report)).await {
+                    return Ok(report);
+                }
                 print_new(report.lines(), printed)?;
                 if let Some(problem) = report.fatal_problem() {
                     return Err(Failure::Query(problem.to_string()));
@@ -170,6 +189,43 @@ async fn poll(
             Err(error) => return Err(error.into()),
         }
         sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Follows the newest Pod that is not ready across polls.
+struct UnreadyTracker {
+    next_query: Instant,
+    last: Option<UnreadyPod>,
+    /// The first diagnosis of the Pod since its container started.
+    first: Option<(String, Condition, Instant)>,
+}
+
+impl UnreadyTracker {
+    fn new() -> UnreadyTracker {
+        UnreadyTracker {
+            next_query: Instant::now() + DIAGNOSIS_INTERVAL,
+            last: None,
+            first: None,
+        }
+    }
+
+    /// Adds the Pod to the report, and returns whether it has failed the rolling update.
+    async fn has_failed(&mut self, group: &SelectedGroup<'_>, report: &mut Report) -> bool {
+        let is_due = Instant::now() >= self.next_query;
+        if is_due {
+            self.last = group.unready_pod(report).await;
+            self.next_query = Instant::now() + DIAGNOSIS_INTERVAL;
+        }
+        report.details.unready.clone_from(&self.last);
+        let Some(pod) = self.last.as_ref().filter(|_| is_due) else {
+            return false;
+        };
+        self.first
+            .take_if(|(name, condition, _)| *name != pod.name || *condition == Condition::Pending);
+        let (_, first, since) = self
+            .first
+            .get_or_insert_with(|| (pod.name.clone(), pod.diagnosis.condition, Instant::now()));
+        pod.has_failed(*first, since.elapsed())
     }
 }
 

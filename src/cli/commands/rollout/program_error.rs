@@ -36,15 +36,22 @@ pub(super) fn program_error(
     let history = parse_history(history).unwrap_or_default();
     let changes: Vec<Change> = history.into_iter().map(|(change, _)| change).collect();
     let attempt = last_attempt(&changes, &revision.to_string());
-    let mut hooks = attempt.iter().flat_map(|change| &change.hooks);
-    let output = hooks
-        .rfind(|hook| has_error(hook))
-        .map(|hook| hook.output.clone());
+    let output = last_output(attempt.iter().copied());
     // A later entry only repeats the first error.
     let mut results = attempt.iter().map(|change| &change.result);
     let first = results.find(|result| !result.errors.is_empty());
     let explanation = first.map(|result| explanation(result, reason));
-    let mut lines = output.or(explanation).unwrap_or_default();
+    output.or(explanation.map(last_lines)).unwrap_or_default()
+}
+
+/// Returns the end of the last output with which the program or a hook failed. `changes` starts with the oldest entry.
+pub(super) fn last_output<'a>(changes: impl Iterator<Item = &'a Change>) -> Option<Vec<String>> {
+    let hooks = changes.flat_map(|change| &change.hooks);
+    let failed = hooks.filter(|hook| has_error(hook)).last()?;
+    Some(last_lines(failed.output.clone()))
+}
+
+fn last_lines(mut lines: Vec<String>) -> Vec<String> {
     lines.split_off(lines.len().saturating_sub(MAX_ERROR_LINES))
 }
 

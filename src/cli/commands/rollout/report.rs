@@ -10,6 +10,7 @@ use kubesup_rollout::{
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
+use super::unready::UnreadyPod;
 use crate::display::table::{ColorMode, plain, table};
 
 /// A group's rollout, compared with the live ConfigMaps and the workload.
@@ -41,13 +42,14 @@ impl Owner {
     }
 }
 
-/// The facts that only a final report contains.
+/// The facts that are too expensive for each poll.
 #[derive(Default)]
 pub(super) struct Details {
     /// The stored copy of the stable revision, if it is usable.
     pub(super) stable: Option<ConfigMapRevision>,
     /// The error that the program or its hook printed on the failed Pod.
     pub(super) program_error: Vec<String>,
+    pub(super) unready: Option<UnreadyPod>,
 }
 
 const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or DaemonSet that owns them, so edits do \
@@ -87,7 +89,11 @@ impl Report {
     pub(super) fn lines(&self) -> Vec<String> {
         let warnings = self.warnings().into_iter();
         let warnings = warnings.map(|warning| format!("warning: {warning}"));
+        // Otherwise, the failure message has the output.
+        let unready = self.details.unready.iter();
+        let unready = unready.filter(|pod| pod.update_timeout.is_none());
         warnings
+            .chain(unready.flat_map(UnreadyPod::output))
             .chain(self.join_hint())
             .chain([self.progress()])
             .collect()
@@ -184,6 +190,7 @@ impl Report {
         if group.is_some_and(|group| group.workload.is_none()) {
             warnings.push(NO_WORKLOAD.to_owned());
         }
+        warnings.extend(self.details.unready.iter().map(UnreadyPod::warning));
         let escape = |warning: &String| printable::line(warning).into_owned();
         warnings.iter().map(escape).collect()
     }
@@ -214,6 +221,7 @@ impl Report {
         for warning in self.warnings() {
             lines.push(format!("warning: {warning}"));
         }
+        lines.extend(self.details.unready.iter().flat_map(UnreadyPod::output));
         let row = |member: &MemberSummary| {
             let revision = member.row.map(|row| row.revision.to_string());
             vec![

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::access;
-use kubesup_cluster::port_forward::{self, Cluster};
+use kubesup_cluster::port_forward::{self, Cluster, PodSelection};
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, Workloads};
 use kubesup_rollout::{
-    ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutPhase, RolloutState, Summary,
-    WorkloadRef,
+    ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutPhase, RolloutState, Summary, Update,
+    Wait, WorkloadRef,
 };
 use kubesup_service::status_body::StatusBody;
-use kubesup_settings::{ObjectKind, Settings, printable};
+use kubesup_settings::{ObjectKind, Settings, printable, truncate};
 use kubesup_state::rbac::{self, ROLLOUT_WRITES};
 use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,6 +21,7 @@ use super::arguments::{Action, Arguments};
 use super::program_error::program_error;
 use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Report};
+use super::unready::{Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
@@ -29,6 +31,9 @@ use crate::commands::live;
 ///
 /// The report is useful without the response, and the Pod may be unreachable.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Number of log lines that a report shows for a container that has exited. Several of them are kubesup's own.
+const LOG_LINES: i64 = 20;
 
 const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP] or a workload such as deployment/web";
 
@@ -174,6 +179,7 @@ impl<'a> SelectedGroup<'a> {
 
     /// Adds the facts that are too expensive for each poll. Omits a fact that the caller cannot read.
     pub(super) async fn add_details(&self, report: &mut Report) {
+        report.details.unready = self.unready_pod(report).await;
         let Some(group) = &report.summary.group else {
             return;
         };
@@ -199,6 +205,55 @@ impl<'a> SelectedGroup<'a> {
             }
             Ok(_) | Err(_) => {}
         }
+    }
+
+    /// Returns the newest Pod that is not ready, if the rollout waits for the workload's Pods rather than for an edit.
+    pub(super) async fn unready_pod(&self, report: &Report) -> Option<UnreadyPod> {
+        let is_updating = match report.summary.waiting.as_ref()? {
+            Wait::Update(update, _) => *update == Update::Progressing,
+            Wait::Join | Wait::Unavailable(_) | Wait::Replicas { .. } => false,
+            _ => return None,
+        };
+        let (object, cluster) = (report.owner.object()?, self.cluster()?);
+        let selection = PodSelection::Labels(object.selector.clone());
+        let pods = cluster.pods(&selection).await.ok()?;
+        let pods = pods
+            .iter()
+            .filter_map(|it| Some((&it.name, it.pod.as_ref()?)));
+        let pods = pods.filter(|(_, pod)| pod.metadata.deletion_timestamp.is_none());
+        let created = |pod: &Pod| pod.metadata.creation_timestamp.clone();
+        let newest = pods.clone().map(|(_, pod)| created(pod)).max()?;
+        let members = &report.summary.members;
+        let (name, pod) = pods
+            .filter(|(name, _)| !members.iter().any(|it| it.available && it.name == **name))
+            .max_by_key(|(_, pod)| created(pod))?;
+        let settings = PodSettings::of(object.pod.clone()).parsed();
+        // Invalid settings end the container, so they need no longer timeout.
+        let timeout = settings.map_or(Duration::MAX, |settings| settings.rollout_timeout);
+        Some(UnreadyPod {
+            name: name.clone(),
+            diagnosis: self.diagnose(&cluster, name, pod).await?,
+            update_timeout: (is_updating && created(pod) == newest).then_some(timeout),
+        })
+    }
+
+    /// Asks the Pod's status and log if its container is not running, and otherwise its kubesup.
+    async fn diagnose(&self, cluster: &Cluster, name: &str, pod: &Pod) -> Option<Diagnosis> {
+        if let Some((container, mut diagnosis)) = Diagnosis::of_exit(pod) {
+            let log = timeout(QUERY_TIMEOUT, cluster.log(name, container, LOG_LINES)).await;
+            let log = log.ok().flatten().unwrap_or_default();
+            diagnosis.output = log.lines().map(truncate::line).collect();
+            return Some(diagnosis);
+        }
+        if let Some(reason) = port_forward::unavailable_reason(pod) {
+            return Some(Diagnosis {
+                condition: Condition::Pending,
+                reason,
+                output: Vec::new(),
+            });
+        }
+        let status = self.query(name, "/v1/status").await?;
+        Diagnosis::of_status(&serde_json::from_str(&status).ok()?)
     }
 
     async fn is_stable(&self, revision: ConfigMapRevisionId) -> bool {
@@ -230,12 +285,16 @@ impl<'a> SelectedGroup<'a> {
 
     /// Returns a Pod's response to a request for this path, if the caller may forward the Pod's port.
     async fn query(&self, pod: &str, path: &str) -> Option<String> {
+        let cluster = self.cluster()?;
+        let querying = live::query_pod(&cluster, pod, path, self.process_env);
+        timeout(QUERY_TIMEOUT, querying).await.ok()?.ok()
+    }
+
+    fn cluster(&self) -> Option<Cluster> {
         let (options, process_env) = (&self.arguments.cluster_options, self.process_env);
         let mut target = port_forward::local_target(options, &process_env.environment).ok()?;
         target.namespace.clone_from(&self.target.namespace);
-        let cluster = Cluster::new(target).ok()?;
-        let querying = live::query_pod(&cluster, pod, path, process_env);
-        timeout(QUERY_TIMEOUT, querying).await.ok()?.ok()
+        Cluster::new(target).ok()
     }
 }
 

@@ -1,0 +1,162 @@
+//! Finds out why a new Pod is not ready, and decides whether it has failed the workload's rolling update.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use kubesup_service::history::Change;
+use kubesup_service::status_body::StatusBody;
+use kubesup_settings::printable;
+
+use super::program_error::last_output;
+
+/// How long a new Pod's program can stay down before `kubesup rollout status --wait` fails, unless `rollout-timeout` is
+/// shorter.
+///
+/// The kubelet restarts a container twice in this time, so a brief outage of a dependency fails no release.
+const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The newest Pod that is not ready.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct UnreadyPod {
+    pub(super) name: String,
+    pub(super) diagnosis: Diagnosis,
+    /// The `rollout-timeout` if a rolling update waits for this Pod, and has created no later Pod. An earlier Pod can
+    /// have the template that the update replaces.
+    pub(super) update_timeout: Option<Duration>,
+}
+
+/// The reason why a Pod is not ready.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Diagnosis {
+    pub(super) condition: Condition,
+    pub(super) reason: String,
+    /// The last output of the program or the container.
+    pub(super) output: Vec<String>,
+}
+
+/// The state of a Pod that is not ready.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Condition {
+    /// The container has not started, for example because its image is being pulled.
+    Pending,
+    /// The program waits for a dependency, or is not healthy.
+    Starting,
+    /// kubesup has rejected the first configuration, or the program has exited.
+    Down,
+    /// The container has exited, after this many restarts.
+    Exited(i32),
+}
+
+impl Diagnosis {
+    /// Returns the first failing readiness check in a `/v1/status` response.
+    pub(super) fn of_status(status: &StatusBody<Change>) -> Option<Diagnosis> {
+        let check = status.checks.iter().find(|it| it.required && !it.ok)?;
+        let is_rejected = check.name == "rendered" && !status.configuration.rejections.is_empty();
+        let has_exited = status.phase == "backing_off";
+        let changes = status.last_changes.iter().rev();
+        let output = last_output(changes).filter(|_| has_exited);
+        Some(Diagnosis {
+            condition: if is_rejected || has_exited {
+                Condition::Down
+            } else {
+                Condition::Starting
+            },
+            reason: check.reasons.join("; "),
+            output: output.unwrap_or_default(),
+        })
+    }
+
+    /// Returns the name and the last exit of a container that has exited, and is not running again.
+    pub(super) fn of_exit(pod: &Pod) -> Option<(&str, Diagnosis)> {
+        let status = pod.status.as_ref()?;
+        let containers = [&status.init_container_statuses, &status.container_statuses];
+        let is_down = |container: &&ContainerStatus| {
+            !container.ready && container.state.iter().all(|it| it.running.is_none())
+        };
+        let containers = containers.into_iter().flatten().flatten();
+        containers.filter(is_down).find_map(|container| {
+            let mut states = container.state.iter().chain(&container.last_state);
+            let exit = states.find_map(|state| state.terminated.as_ref())?;
+            let (name, code) = (&container.name, exit.exit_code);
+            let message = exit.message.as_deref().and_then(|it| it.lines().next());
+            let diagnosis = Diagnosis {
+                condition: Condition::Exited(container.restart_count),
+                reason: message.map_or_else(
+                    || format!("container {name} exited with status {code}"),
+                    str::to_owned,
+                ),
+                output: Vec::new(),
+            };
+            Some((name.as_str(), diagnosis))
+        })
+    }
+}
+
+impl UnreadyPod {
+    /// Returns whether the Pod has failed the rolling update. The command saw it in the condition `first`, `elapsed` ago.
+    pub(super) fn has_failed(&self, first: Condition, elapsed: Duration) -> bool {
+        let Some(timeout) = self.update_timeout else {
+            return false;
+        };
+        match self.diagnosis.condition {
+            // The kubelet's backoff can delay a start that would succeed, so only a new exit counts.
+            Condition::Exited(_) if self.diagnosis.condition == first => false,
+            Condition::Exited(_) | Condition::Down => elapsed >= timeout.min(DOWN_TIMEOUT),
+            Condition::Starting => elapsed >= timeout,
+            Condition::Pending => false,
+        }
+    }
+
+    /// Returns the reason as an unescaped line.
+    pub(super) fn warning(&self) -> String {
+        format!("{} is not ready: {}", self.name, self.diagnosis.reason)
+    }
+
+    /// Returns the indented and escaped output.
+    pub(super) fn output(&self) -> impl Iterator<Item = String> {
+        let lines = self.diagnosis.output.iter();
+        lines.map(|line| format!("  {}", printable::line(line)))
+    }
+
+    /// Returns the escaped failure message. `workload` is a name such as `deployment/web`.
+    pub(super) fn failure(&self, workload: &str) -> String {
+        let (pod, reason) = (&self.name, self.diagnosis.reason.trim_end_matches('.'));
+        let lead = format!("The rolling update of {workload} failed on {pod}: {reason}.");
+        let mut lines = vec![printable::line(&lead).into_owned()];
+        lines.extend(self.output());
+        lines.push(format!(
+            "Kubernetes keeps trying. Apply a fix, or run kubectl rollout undo {}.",
+            printable::line(workload)
+        ));
+        lines.join("\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Condition::{Down, Exited, Pending, Starting};
+    use super::*;
+
+    #[test]
+    fn only_lasting_error_of_new_pod_fails_update() {
+        let fails_after = |first, condition, timeout: Option<u64>| {
+            let pod = UnreadyPod {
+                name: "web-1".to_owned(),
+                diagnosis: Diagnosis {
+                    condition,
+                    reason: String::new(),
+                    output: Vec::new(),
+                },
+                update_timeout: timeout.map(Duration::from_secs),
+            };
+            (0..1000).find(|seconds| pod.has_failed(first, Duration::from_secs(*seconds)))
+        };
+        assert_eq!(fails_after(Down, Down, Some(300)), Some(30));
+        assert_eq!(fails_after(Down, Down, Some(10)), Some(10));
+        assert_eq!(fails_after(Down, Down, None), None);
+        assert_eq!(fails_after(Down, Starting, Some(300)), Some(300));
+        assert_eq!(fails_after(Exited(1), Exited(2), Some(300)), Some(30));
+        assert_eq!(fails_after(Exited(5), Exited(5), Some(300)), None);
+        assert_eq!(fails_after(Pending, Pending, Some(300)), None);
+    }
+}
