@@ -105,6 +105,7 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::Skip("requires the example's Pods; `make test-node` runs the command"),
     ),
     ("kubesup rollout ", Mode::Cluster),
+    ("kubesup status demo-0", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
     (
