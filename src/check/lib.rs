@@ -10,6 +10,7 @@ mod deadlock;
 mod entrypoint;
 mod files;
 mod finding;
+mod hashed_name;
 mod manifests;
 pub mod rbac;
 mod report;
@@ -43,6 +44,7 @@ pub fn check(target: &Target<'_>) -> Vec<Finding> {
     findings.extend(subject::not_entrypoint(target.subject));
     findings.extend(rollout::findings(target));
     findings.extend(checksum::findings(target));
+    findings.extend(hashed_name::findings(target));
     findings.extend(selector::findings(target));
     findings.extend(files::findings(target));
     findings.extend(volumes::findings(target));

@@ -77,6 +77,7 @@ rules! {
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
     Cache "cache" Warning "The directory in the cache setting is not on a volume, so a container restart deletes the cache";
     Checksum "checksum" Warning "The Pod template has a checksum annotation although kubesup reloads its ConfigMaps, so an edit replaces the Pods before kubesup can reject it";
+    HashedName "hashed-name" Warning "A watched ConfigMap or Secret has a name with kustomize's hash, so the Role cannot cover both the old and the new Pods";
     ServiceUnset "service-unset" Warning "A workload has several replicas but no service setting, so all replicas restart together to apply a change";
     SingleReplica "single-replica" Warning "A Deployment has one replica and restarts its program after an edit, so each edit is an outage that a rolling update would avoid";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";

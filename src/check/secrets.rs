@@ -10,6 +10,7 @@ use kubesup_settings::{ObjectKind, Settings};
 use kubesup_state::References;
 
 use crate::finding::Finding;
+use crate::hashed_name::without_hash;
 use crate::rule::Rule;
 use crate::target::Target;
 
@@ -39,7 +40,8 @@ impl ExternalSecrets {
             // The Pod must work without an optional Secret. A generated Secret is not external, but misnamed.
             if kind != ObjectKind::Secret
                 || object.optional
-                || names(objects).any(|name| name == object.name || is_hashed(name, &object.name))
+                || names(objects)
+                    .any(|name| name == object.name || without_hash(name) == Some(&object.name))
             {
                 continue;
             }
@@ -71,11 +73,4 @@ impl ExternalSecrets {
 fn names(objects: &Objects) -> impl Iterator<Item = &str> {
     let secrets = objects.secrets.iter();
     secrets.filter_map(|secret| secret.metadata.name.as_deref())
-}
-
-/// Returns whether `name` is `base` with the hash of a kustomize generator, which has ten of these characters.
-fn is_hashed(name: &str, base: &str) -> bool {
-    name.rsplit_once('-').is_some_and(|(start, hash)| {
-        start == base && hash.len() == 10 && hash.chars().all(|c| "2456789bcdfghkmt".contains(c))
-    })
 }

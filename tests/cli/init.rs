@@ -242,6 +242,17 @@ fn check_warns_if_edit_restarts_only_replica() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
+fn check_warns_if_watched_object_has_hashed_name() {
+    let dir = project_with_overlay();
+    succeeds(
+        &dir,
+        "sed -i /disableNameSuffixHash/d web/kustomization.yaml",
+    );
+    assert_check_fails(&dir, "web", &["hashed-name", "ConfigMap web-values-"]);
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
 fn similar_directories_get_separate_volumes() {
     let dir = TestDir::new();
     let long = format!("{}/a", "d".repeat(80));
