@@ -252,6 +252,7 @@ mod tests {
             ("a.", "1", "empty segment"),
         ] {
             let error = set_all(&[(key, text)]).unwrap_err();
+            let error = private::Audience::Trusted.view(&error);
             assert!(error.contains(part), "{key}: {error}");
         }
     }
