@@ -89,11 +89,12 @@ impl Report {
     pub(super) fn lines(&self) -> Vec<String> {
         let warnings = self.warnings().into_iter();
         let warnings = warnings.map(|warning| format!("warning: {warning}"));
+        let unready = self.details.unready.as_ref();
         // Otherwise, the failure message has the output.
-        let unready = self.details.unready.iter();
-        let unready = unready.filter(|pod| pod.update_timeout.is_none());
+        let output = unready.filter(|pod| pod.update_timeout.is_none());
         warnings
-            .chain(unready.flat_map(UnreadyPod::output))
+            .chain(unready.map(UnreadyPod::line))
+            .chain(output.into_iter().flat_map(UnreadyPod::output))
             .chain(self.join_hint())
             .chain([self.progress()])
             .collect()
@@ -190,7 +191,6 @@ impl Report {
         if group.is_some_and(|group| group.workload.is_none()) {
             warnings.push(NO_WORKLOAD.to_owned());
         }
-        warnings.extend(self.details.unready.iter().map(UnreadyPod::warning));
         let escape = |warning: &String| printable::line(warning).into_owned();
         warnings.iter().map(escape).collect()
     }
@@ -221,7 +221,10 @@ impl Report {
         for warning in self.warnings() {
             lines.push(format!("warning: {warning}"));
         }
-        lines.extend(self.details.unready.iter().flat_map(UnreadyPod::output));
+        if let Some(pod) = &self.details.unready {
+            lines.push(pod.line());
+            lines.extend(pod.output());
+        }
         let row = |member: &MemberSummary| {
             let revision = member.row.map(|row| row.revision.to_string());
             vec![

@@ -107,9 +107,10 @@ impl UnreadyPod {
         }
     }
 
-    /// Returns the reason as an unescaped line.
-    pub(super) fn warning(&self) -> String {
-        format!("{} is not ready: {}", self.name, self.diagnosis.reason)
+    /// Returns the reason as an escaped line. It is not a warning, because a good release also has unready Pods.
+    pub(super) fn line(&self) -> String {
+        let line = format!("{} is not ready: {}", self.name, self.diagnosis.reason);
+        printable::line(&line).into_owned()
     }
 
     /// Returns the indented and escaped output.
