@@ -75,7 +75,7 @@ WORKLOAD
 }
 
 as_root() { k exec $pod -c main -- /bin/sh -c "$1"; }
-config() { as_root '/proc/1/exe config --live'; }
+config() { as_root '/kubesup/kubesup config --live'; }
 
 assert_attack_fails() { # RESTART_COUNT
   local log config
