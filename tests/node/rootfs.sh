@@ -21,12 +21,15 @@ if [ ! -e "$archive" ]; then
     -o APT::Sandbox::User=root "$@" dash coreutils >&2
   for package in "$work"/debs/*.deb; do dpkg-deb -x "$package" "$work/root"; done
   ln -sf dash "$work/root/bin/sh"
-  # Alpine has this link, and Debian does not.
-  [ ! -e "$work/root/bin/busybox" ] || ln -s busybox "$work/root/bin/nslookup"
   printf 'root:x:0:0::/:/bin/sh\nnobody:x:65534:65534::/:/bin/sh\n' >"$work/root/etc/passwd"
   printf 'root:x:0:\nnogroup:x:65534:\n' >"$work/root/etc/group"
   rm -rf "$work"/root/usr/share/{doc,man,locale,info,lintian}
   parts=()
+  # An image with BusyBox replaces an Alpine image, which has this link and this PATH.
+  if [ -e "$work/root/bin/busybox" ]; then
+    ln -s busybox "$work/root/bin/nslookup"
+    parts+=(--env PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin)
+  fi
   for part in "$work"/root/*; do parts+=("$(basename "$part")=$part"); done
   "$here/../../release/oci-archive.sh" "$archive" "docker.io/library/$name:node" "$(dpkg --print-architecture)" "$entrypoint" --stop-signal "$stop" "${parts[@]}" >&2
 fi

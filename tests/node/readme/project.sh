@@ -49,8 +49,7 @@ assert_stalls() { # DESCRIPTION ERROR
   local old
   old=$(dns_pods '{.metadata.labels.pod-template-hash}' | uniq)
   expect 0 "kubectl apply -k dns"
-  await "the new Pod logs the error" 90 "k logs --selector=pod-template-hash!=$old --tail=-1 | grep -E '$2'"
-  expect 1 "kubesup rollout status deployment/dns --wait --timeout 5s" "$2"
+  expect 1 "kubesup rollout status deployment/dns --wait" "$2"
   expect 0 "kubectl delete pod $(dns_pods '{.metadata.name}' "pod-template-hash=$old" | sed -n 1p)"
   await_address app.example 192.0.2.2 "pod-template-hash=$old"
   cp -r good/. dns
@@ -83,7 +82,10 @@ test_project() {
   sed -i 's|# - hooks/check|- hooks/init|' dns/kustomization.yaml
   assert_stalls "a hook that prevents a start" mkdri
   echo 'access-control: 127.0.0.0/8 refuse' >>dns/config/unbound.conf
-  assert_stalls "a server that refuses the health check" REFUSED
+  expect 0 "kubectl apply -k dns"
+  await "the health check fails on a server that refuses queries" 90 'k logs --selector=app.kubernetes.io/name=dns --tail=-1 | grep REFUSED'
+  [ "$(dns_pods '{.status.containerStatuses[0].ready}' | sort | xargs)" = "false true true true" ] || fail "the new Pod is ready"
+  pass "project: the README's health check detects a server that refuses queries"
   expect 0 "kubectl delete -k dns"
 }
 
@@ -101,8 +103,8 @@ test_tutorial() {
   expect 1 "$(commands_of $tutorial 2 | sed 1d)" '192\.0\.2\.x|local zones'
   await_address app.example 192.0.2.3
   [ "$(dns_containers)" = "$before" ] || fail "an edit replaced a Pod or restarted a container"
-  run_commands $tutorial 3
-  grep -q READY output || fail "kubesup status prints no status: $(cat output)"
+  run_lines "$(commands_of $tutorial 3 | sed '$d')"
+  expect 1 "$(commands_of $tutorial 3 | sed -n '$p')" '^rollout +Failed'
   await_address app.example 192.0.2.3
   [ "$(dns_containers)" != "$before" ] || fail "no Pod was replaced"
   run_commands $tutorial 4
