@@ -19,8 +19,10 @@ it. Kubernetes expands $(VARIABLE) in COMMAND.
 
 Examples:
   # Run a program with your configuration file
-  kubesup init web --image my-app:1.0 --port 8080 --health-check http://pod-ip:8080/healthz \\
-    --template app.conf -- app -c app.conf";
+  kubesup init web --image my-app:1.0 --port 8080 --template app.conf -- app -c app.conf
+
+  # Test each edit with a request
+  kubesup init web --image my-app:1.0 --port 80 --health-check http://pod-ip:80/healthz -- app";
 
 /// The port of kubesup's HTTP API in the project.
 const SUPERVISOR_PORT: u16 = 9631;
