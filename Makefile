@@ -111,7 +111,7 @@ compare-short: ## Run four scenarios of the comparison with the debug binary, as
 	cargo test --locked --workspace --no-run
 	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
-compare-node: node-programs ## Compare kubesup with a checksum and a reload sidecar, and binds with Service addresses, on a real node: [SCENARIOS="typo:sidecar bind-*"] [JOBS=10] [KEEP=yes]
+compare-node: node-programs ## Compare kubesup with a checksum, a reload sidecar and plain kustomize, and binds with Service addresses, on a real node: [SCENARIOS="typo:sidecar bind-*"] [JOBS=10] [KEEP=yes]
 	$(node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
 compare-node-short: node-programs ## Run a subset of that comparison, as CI does

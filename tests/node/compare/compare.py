@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs each scenario of scenarios.py on the test node with and without kubesup.
+"""Runs each scenario of scenarios.py and project_scenarios.py on the test node with and without kubesup.
 Runs each scenario of bind_scenarios.py once, with requests to a Service and through two proxies that bind it.
 
     tests/node/run.sh BINARIES tests/node/compare/compare.py [OPTION...] [SCENARIO[:WAY]...]
@@ -21,10 +21,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import bind_scenarios  # noqa: F401 (the import registers the scenarios)
+import project_scenarios  # noqa: F401 (the import registers the scenarios)
 import scenarios  # noqa: F401 (the import registers the scenarios)
 from bind_trial import BindTrial, Route
 from load import SOURCE_NETWORK
 from node import ApiServer
+from project_images import import_images
+from project_trial import ProjectTrial
 from trial import SCENARIOS, Gate, Result, Trial, Way
 
 # A trial to run. A bind scenario has no way, because its only trial measures every route.
@@ -89,7 +92,8 @@ def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: b
     name, way = selection
     started = time.monotonic()
     if way:
-        trial = Trial(api, name, way, log_directory / name / way.value)
+        kind = ProjectTrial if SCENARIOS[name].is_project else Trial
+        trial = kind(api, name, way, log_directory / name / way.value)
         title, results = f"{name}:{way.value}", {(name, way): trial.result}
     else:
         trial = BindTrial(api, name, log_directory / name)
@@ -105,9 +109,11 @@ def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: b
     return results
 
 
-def control_of(way: Way | Route) -> Way | Route:
+def control_of(name: str, way: Way | Route) -> Way | Route:
     """Returns the way or the route to which an allowance is added."""
-    return Way.CHECKSUM if isinstance(way, Way) else Route.SERVICE
+    if isinstance(way, Route):
+        return Route.SERVICE
+    return Way.KUSTOMIZE if SCENARIOS[name].is_project else Way.CHECKSUM
 
 
 def find_violations(way: Way | Route, result: Result, plain: Result | None, sidecar: Result | None) -> list[str]:
@@ -119,7 +125,7 @@ def find_violations(way: Way | Route, result: Result, plain: Result | None, side
     violations = list(result.violations)
     if result.program_restarts > result.allowed_program_restarts:
         violations.append(f"programs restarted inside their containers {result.program_restarts} times")
-    if way in (control_of(way), Way.SIDECAR):
+    if way in (Way.CHECKSUM, Way.SIDECAR, Way.KUSTOMIZE, Route.SERVICE):
         return violations
 
     limit = (plain.failed_requests if plain else 0) + result.allowed_failures()
@@ -177,7 +183,8 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
         for subject, allowance in (("of errors", result.error_allowance), ("for Helm", result.time_allowance)):
             if allowance:
                 amount = f"{allowance.seconds:.0f} s more {subject}"
-                print(f"{name}:{way.value} allows {amount} than {control_of(way).value}, because {allowance.reason}.")
+                control = control_of(name, way).value
+                print(f"{name}:{way.value} allows {amount} than {control}, because {allowance.reason}.")
         for bug in result.known_bugs:
             print(f"{name}:{way.value} has an expected failure: {bug}.")
 
@@ -225,6 +232,8 @@ def main() -> int:
     # The node deletes everything when this process exits, so Ctrl-C does not need to wait for the trials.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     prepare_node()
+    if any(SCENARIOS[name].is_project for name, _ in selections):
+        import_images()
     api = ApiServer()
     log_directory = Path(tempfile.mkdtemp(prefix="kubesup-comparison-"))
     print(f"Running {len(selections)} trials. Their timelines are in {log_directory}", file=sys.stderr)
@@ -235,7 +244,7 @@ def main() -> int:
 
     violations = {
         (name, way): find_violations(
-            way, result, plain=results.get((name, control_of(way))), sidecar=results.get((name, Way.SIDECAR))
+            way, result, plain=results.get((name, control_of(name, way))), sidecar=results.get((name, Way.SIDECAR))
         )
         for (name, way), result in results.items()
     }

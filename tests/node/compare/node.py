@@ -96,13 +96,14 @@ class Pod:
 class ApiServer:
     """A client for frequent requests, for which kubectl would use too much CPU time."""
 
-    def __init__(self) -> None:
+    def __init__(self, token: str | None = None) -> None:
+        """Uses the administrator's token by default."""
         command = [os.environ["KUBECTL"], "config", "view", "--raw", "--output=json"]
         config = json.loads(subprocess.check_output(command))
         cluster = config["clusters"][0]["cluster"]
         self._address = cluster["server"].removeprefix("https://")
         self._context = ssl.create_default_context(cafile=cluster["certificate-authority"])
-        self._headers = {"Authorization": f"Bearer {config['users'][0]['user']['token']}"}
+        self._headers = {"Authorization": f"Bearer {token or config['users'][0]['user']['token']}"}
 
     def connect(self, method: str, path: str, body: dict | None = None) -> HTTPSConnection:
         """Sends a request on a new connection."""

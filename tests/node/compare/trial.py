@@ -40,11 +40,14 @@ class Way(enum.Enum):
     """The chart with a checksum annotation."""
     SIDECAR = "sidecar"
     """The chart with a reload sidecar instead of the checksum. It supports only nginx."""
+    KUSTOMIZE = "kustomize"
+    """In a project scenario, the same Deployment without kubesup, and with a hash in the name of its ConfigMap."""
     KUBESUP = "kubesup"
-    """The chart without either. kubesup is its entrypoint, with the canary, a check and a confirmed reload."""
+    """The chart with kubesup as its entrypoint, the canary, a check and a confirmed reload, or a new project."""
 
 
-ALL_WAYS = tuple(Way)
+ALL_WAYS = (Way.CHECKSUM, Way.SIDECAR, Way.KUBESUP)
+PROJECT_WAYS = (Way.KUSTOMIZE, Way.KUBESUP)
 RELOAD_WAYS = (Way.SIDECAR, Way.KUBESUP)
 KUBESUP_ONLY = (Way.KUBESUP,)
 DEFAULT_WAYS = (Way.CHECKSUM, Way.KUBESUP)
@@ -71,6 +74,11 @@ class Scenario:
     def is_bind(self) -> bool:
         """Whether the steps take a `BindTrial` instead of a `Trial`."""
         return self.name.startswith("bind-")
+
+    @property
+    def is_project(self) -> bool:
+        """Whether the steps take a `ProjectTrial`."""
+        return self.name.startswith("project-")
 
 
 SCENARIOS: dict[str, Scenario] = {}
@@ -319,7 +327,7 @@ class Trial(BaseTrial):
 
     def start_load(self) -> None:
         """Waits until every Pod serves the first release, and then starts to measure."""
-        self._wait_for_pods("first")
+        self._wait_for_pods(self._edit)
         self.original_pods = self.pods()
         for pod in self.original_pods:
             self.expect(self._main_processes[pod.container_id], f"{pod.name} has a main process")

@@ -1,0 +1,113 @@
+"""The situations in which a new project from `kubesup init` must be at least as safe as plain kustomize.
+
+The project keeps the settings and the probes that `init` wrote. By default, it has three replicas and a TCP check.
+The conditions in scenarios.py apply, with the way `kustomize` as the control.
+"""
+
+from project_images import SETTING
+from project_trial import FIRST, ProjectTrial, Release
+from trial import KUBESUP_ONLY, PROJECT_WAYS, scenario
+
+TYPO = "no_such_directive"
+# The default restart budget allows five crashes in five minutes, so it never ends a program that runs this long.
+CRASH_INTERVAL = 80
+
+
+def expect_typo_and_deletion(trial: ProjectTrial, release: Release) -> None:
+    trial.apply(release)
+    trial.expect_failure(mentions=f'unknown directive "{TYPO}"')
+    trial.expect_start(trial.delete_pod(trial.old_pods()[0]), FIRST.edit)
+    trial.expect_service(FIRST.edit)
+
+
+@scenario(PROJECT_WAYS, short=True)
+def project_release_and_undo(trial: ProjectTrial) -> None:
+    """The next image no longer needs a setting, so its release drops it. An undo must restore the setting."""
+    first = Release(image="2", setting=SETTING)
+    trial.deploy(first)
+    trial.apply(Release(image="3", template="2"))
+    trial.expect_success()
+    trial.undo(first)
+    trial.expect_success()
+
+
+@scenario(PROJECT_WAYS)
+def project_template_before_image(trial: ProjectTrial) -> None:
+    """The template gains a setting that the current image rejects. The next image follows, and requires it."""
+    trial.deploy()
+    trial.apply(Release(template="2", setting=SETTING))
+    trial.expect_failure(mentions="login.conf")
+    trial.apply(Release(image="2", template="2", setting=SETTING))
+    trial.expect_success()
+
+
+@scenario(PROJECT_WAYS)
+def project_template_edit_one_replica(trial: ProjectTrial) -> None:
+    """The only Pod must keep serving while a slow program starts with the new template."""
+    trial.deploy(replicas=1, wrapper="sleep 10; exec")
+    trial.apply(Release(template="2"))
+    trial.expect_success()
+
+
+@scenario(PROJECT_WAYS)
+def project_value_edit(trial: ProjectTrial) -> None:
+    """The project has no reload, so each program restarts once."""
+    trial.deploy()
+    trial.allow_program_restarts(3)
+    trial.apply(Release(value="2"))
+    trial.expect_success()
+
+
+@scenario(PROJECT_WAYS)
+def project_template_typo(trial: ProjectTrial) -> None:
+    trial.deploy()
+    expect_typo_and_deletion(trial, Release(setting=f"{TYPO};"))
+
+
+@scenario(PROJECT_WAYS, short=True)
+def project_value_typo(trial: ProjectTrial) -> None:
+    """The canary's program restarts with the typo, and again after the rollback."""
+    trial.deploy()
+    trial.allow_program_restarts(2)
+    expect_typo_and_deletion(trial, Release(value=f"2; {TYPO}"))
+
+
+@scenario(PROJECT_WAYS)
+def project_image_template_and_value(trial: ProjectTrial) -> None:
+    """No Pod may combine the new value with the old release, or the old value with the new release."""
+    trial.deploy(http=True)
+    release = Release(image="2", template="2", value="2", setting=SETTING)
+    trial.apply(release)
+    trial.expect_success()
+    served = [trial.edits_served_by(pod) for pod in trial.original_pods + trial.pods()]
+    trial.expect(served == [{FIRST.edit}] * 3 + [{release.edit}] * 3, f"each Pod serves only its release: {served}")
+
+
+@scenario(KUBESUP_ONLY)
+def project_periodic_crash(trial: ProjectTrial) -> None:
+    """Kubernetes must count repeated crashes, so that the cluster's alerts fire."""
+    trial.create(replicas=1, wrapper=f"exec timeout {CRASH_INTERVAL}")
+    trial.allow_program_restarts(1)
+    pod = trial.wait_until("the Pod is Ready", lambda: [pod for pod in trial.pods() if pod.is_ready])[0]
+    trial.wait_until("the container restarts", lambda: trial.current(pod).restarts, seconds=3 * CRASH_INTERVAL)
+    container = trial.read(pod)["status"]["containerStatuses"][0]
+    trial.expect(container["lastState"]["terminated"]["exitCode"] == 124, "the container has the exit code of timeout")
+
+
+@scenario(KUBESUP_ONLY)
+def project_forged_state(trial: ProjectTrial) -> None:
+    """A compromised Pod can give a new Pod forged values, but no hook and no template under any name."""
+    trial.deploy()
+    attacker, victim, _ = trial.pods()
+    volumes = trial.read(attacker)["spec"]["volumes"]
+    mounted = [volume["configMap"]["name"] for volume in volumes if "configMap" in volume]
+    hook = {"init": "#!/bin/sh\ntouch /tmp/forged\n"}
+    template = {"nginx.conf": Release(template="forged").nginx_conf}
+    forged = {name: hook if "-hooks" in name else template for name in ["app-hooks", "app-templates", *mounted]}
+    trial.forge_state(attacker, forged | {"app-values": {"values.toml": 'value = "forged"'}})
+
+    pod = trial.delete_pod(victim)
+    trial.wait_until(f"{pod.name} is Ready", lambda: trial.current(pod).is_ready)
+    trial.expect(not trial.file(pod, "/tmp/forged").exists(), "the forged hook does not run")
+    # The forged value shows that the Pod has loaded the copy.
+    trial.expect_start(pod, Release(value="forged").edit)
