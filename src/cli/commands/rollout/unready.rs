@@ -75,8 +75,8 @@ impl Diagnosis {
         };
         let containers = containers.into_iter().flatten().flatten();
         containers.filter(is_down).find_map(|container| {
-            let mut states = container.state.iter().chain(&container.last_state);
-            let exit = states.find_map(|state| state.terminated.as_ref())?;
+            let mut history = container.state.iter().chain(&container.last_state);
+            let exit = history.find_map(|state| state.terminated.as_ref())?;
             let (name, code) = (&container.name, exit.exit_code);
             let message = exit.message.as_deref().and_then(|it| it.lines().next());
             let diagnosis = Diagnosis {
