@@ -47,7 +47,7 @@ fn single_replica(target: &Target<'_>) -> Option<Finding> {
             .with_setting(key)
             .with_suggestion(&[
                 "run at least two replicas, or reload the program with kubesup.dev/reconfigure",
-                "or remove this annotation and keep the values in default.toml, so that an edit is a rolling update",
+                "or move the values to default.toml, and delete this annotation and its object, so that an edit is a rolling update",
             ]),
     )
 }

@@ -147,6 +147,17 @@ fn commands_read_mounted_package_in_overlay() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
+fn overlay_overrides_values_under_any_file_name() {
+    let dir = project_with_overlay();
+    dir.write("web/values.toml", "verb = 'PUT'\npath = '/base'");
+    let script = "mv prod/values.toml prod/asia.toml; sed -i s/values.toml/asia.toml/ prod/kustomization.yaml
+                  kubesup run -k prod --once --listen-http none";
+    let output = succeeds(&dir, script);
+    assert!(output.contains("deny PUT /prod"), "{output}");
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
 fn rbac_reads_mounted_package() {
     let dir = project_with_overlay();
     let script =

@@ -126,7 +126,8 @@ impl UnreadyPod {
         let mut lines = vec![printable::line(&lead).into_owned()];
         lines.extend(self.output());
         lines.push(format!(
-            "Kubernetes keeps trying. Apply a fix, or run kubectl rollout undo {}.",
+            "Kubernetes keeps trying. Apply a fix, or run kubectl rollout undo {}. An undo does not restore the \
+             ConfigMaps that kubesup watches.",
             printable::line(workload)
         ));
         lines.join("\n")

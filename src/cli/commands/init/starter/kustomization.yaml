@@ -8,15 +8,17 @@ resources:
   - disruption-budget.yaml
   # The service account, its permissions and the rollout state. After you add a bind, a leader, a ConfigMap or a Secret
   # to the annotations, run `kubesup rbac -k . > rbac.yaml`. For a bind to another namespace, add `-n` with your own.
+  # If you rename or remove one, keep its old rule as long as you may undo: the previous Pods cannot start without it.
   - rbac.yaml
 configurations:
   - names/references.yaml
 configMapGenerator:
-  # kubesup watches the values, so their name is fixed. An overlay replaces them with its own file named values.toml.
+  # kubesup watches the values, so their name is fixed. It merges the keys in alphabetical order, and the prefix lets
+  # an overlay's file override this one.
   - name: {{name}}-values
     options: {disableNameSuffixHash: true}
     files:
-      - values.toml
+      - 00-values.toml=values.toml
 
   # The package has one ConfigMap for each directory, which deployment.yaml mounts. Their names end in a hash, so an
   # edit is a rolling update, and `kubectl rollout undo` restores the previous files.
@@ -45,7 +47,8 @@ configMapGenerator:
 {{/each}}
 
 # kubesup also watches a Secret by name. Create secrets.toml, keep it out of version control, and set
-# kubesup.dev/secrets in deployment.yaml. Templates read its values as they read the others.
+# kubesup.dev/secrets in deployment.yaml. Templates read its values as they read the others. A Secret has no canary and no
+# rollback, and `kubesup rollout status` does not wait for it, so keep only credentials in it.
 # secretGenerator:
 #   - name: {{name}}-secrets
 #     options: {disableNameSuffixHash: true}
