@@ -155,6 +155,8 @@ test_project_guides() {
   expect 0 "kubesup init postgres --image unbound:node --port 53/udp --template unbound.conf -- unbound -d -p -c unbound.conf"
   # It has one replica, as in the guide for projects.
   sed -i 's/replicas: 3/replicas: 1/; /kubesup.dev\/config:/d' postgres/deployment.yaml
+  sed -i '/- name: postgres-values/,/values.toml$/d' postgres/kustomization.yaml
+  rm postgres/values.toml
   expect 0 "kubesup check --strict -k postgres && kubectl apply -k postgres"
   block docs/how-to/use-argo-cd-or-flux.md yaml 1 >>dns/kustomization.yaml
   add_snippets $tutorial
