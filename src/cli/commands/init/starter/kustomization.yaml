@@ -22,7 +22,7 @@ configMapGenerator:
 
   # The package has one ConfigMap for each directory, which deployment.yaml mounts. Their names end in a hash, so an
   # edit is a rolling update, and `kubectl rollout undo` restores the previous files.
-  # Pruning deletes the previous package. Its Pods keep running, but no new Pod can start with it, even after an undo.
+  # Pruning deletes the previous package. Its Pods keep running, but an undo or a replaced Pod then fails to mount it.
   - name: {{name}}-package
     options: {immutable: true}
     files:
