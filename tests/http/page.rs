@@ -216,7 +216,11 @@ fn check_group_with_leader() {
         let member = member_at(&namespace, number).flag("--drain-timeout", "0s");
         member.package(package.path())
     };
-    let (kubesup, browser) = open(member(0));
+    let kubesup = member(0).env("HAB_LISTEN_HTTP", "0.0.0.0:9632").start();
+    kubesup.wait_ready();
+    // `kubectl port-forward` also connects from loopback.
+    let browser = Browser::at("127.0.0.1:9632");
+    browser.wait_text("#live", "live");
     let _others = [1, 2].map(|number| member(number).start());
     let greeting = "Hello from a ConfigMap";
     namespace.config_map(
@@ -226,8 +230,7 @@ fn check_group_with_leader() {
 
     browser.wait_text("#config", greeting);
     browser.wait_text("#changes", "reconfigure");
-    // The browser connects to the Pod's address, so the output of the health check is hidden.
-    browser.wait_text("#health", "<hidden, see the log>");
+    browser.wait_text("#health", "12 connections");
     let members = browser.wait_text("#members", "leader");
     assert!(
         members.contains("3 ready") && members.contains("follower"),
@@ -273,11 +276,24 @@ fn check_group_with_leader() {
         }
     }
 
-    // The output of a failed check is hidden too.
+    drop(browser);
+    check_page_at_pod_address(&namespace, greeting);
+}
+
+/// Checks that an untrusted browser gets no values, and no output of the health check or of a failed check.
+fn check_page_at_pod_address(namespace: &Namespace<'_>, greeting: &str) {
+    let browser = Browser::at(&format!("{}:9632", address_of(0)));
+    browser.wait_text("#config", "Redacted");
+    browser.wait_text("#health", "<hidden, see the log>");
     namespace.config_map("demo-config", json!({"greeting": "geheim"}));
     browser.wait_text("#failure", "kubectl logs -n web demo-0");
-    let text = browser.run("return document.documentElement.textContent");
-    assert!(!text.to_string().contains("geheim"), "{text}");
+    let text = browser
+        .run("return document.documentElement.textContent")
+        .to_string();
+    assert!(
+        !text.contains("geheim") && !text.contains(greeting),
+        "{text}"
+    );
 }
 
 #[test]

@@ -390,10 +390,9 @@ fn release_name_is_reusable_across_namespaces() {
 #[ignore = "needs helm: run make test"]
 fn chart_rolls_out_every_workload_kind() {
     for kind in ["StatefulSet", "Deployment", "DaemonSet"] {
-        let set = format!(
-            "--set=workload.kind={kind},workload.spec.podManagementPolicy=null,config.greeting=hello"
-        );
-        let objects = render_chart(&[&set]).expect("the chart renders");
+        let set = format!("--set=workload.kind={kind},workload.spec.podManagementPolicy=null");
+        let objects = render_chart(&[&set, "--set-string=config.worker_connections=128"])
+            .expect("the chart renders");
         let state = find_object(&objects, "ConfigMap", "kubesup.shop-peers.default.rollout");
         assert_eq!(state["data"], Value::Null);
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
