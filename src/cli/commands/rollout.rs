@@ -43,7 +43,7 @@ const MAX_ATTEMPTS: usize = 10;
 /// A Pod joins within ten seconds after its Role has been applied.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How often `kubesup rollout status --wait` asks a Pod why it is not ready.
+/// How often `kubesup rollout status --wait` queries a Pod that is not ready.
 ///
 /// Each query forwards a port, and most Pods are ready before the first one.
 const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(5);

@@ -237,7 +237,7 @@ impl<'a> SelectedGroup<'a> {
         })
     }
 
-    /// Asks the Pod's status and log if its container is not running, and otherwise its kubesup.
+    /// Reads the Pod's status and log if its container is not running, and otherwise queries its kubesup.
     async fn diagnose(&self, cluster: &Cluster, name: &str, pod: &Pod) -> Option<Diagnosis> {
         if let Some((container, mut diagnosis)) = Diagnosis::of_exit(pod) {
             let log = timeout(QUERY_TIMEOUT, cluster.log(name, container, LOG_LINES)).await;

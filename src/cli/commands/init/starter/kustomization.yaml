@@ -8,7 +8,7 @@ resources:
   - disruption-budget.yaml
   # The service account, its permissions and the rollout state. After you add a bind, a leader, a ConfigMap or a Secret
   # to the annotations, run `kubesup rbac -k . > rbac.yaml`. For a bind to another namespace, add `-n` with your own.
-  # If you rename or remove one, keep its old rule as long as you may undo: the previous Pods cannot start without it.
+  # If you rename or remove one, keep its old rule until you need no undo. The previous Pods cannot start without it.
   - rbac.yaml
 configurations:
   - names/references.yaml
@@ -47,8 +47,8 @@ configMapGenerator:
 {{/each}}
 
 # kubesup also watches a Secret by name. Create secrets.toml, keep it out of version control, and set
-# kubesup.dev/secrets in deployment.yaml. Templates read its values as they read the others. A Secret has no canary and no
-# rollback, and `kubesup rollout status` does not wait for it, so keep only credentials in it.
+# kubesup.dev/secrets in deployment.yaml. Templates read its values as they read the others. A Secret has no canary and
+# no rollback, and `kubesup rollout status` does not wait for it, so keep only credentials in it.
 # secretGenerator:
 #   - name: {{name}}-secrets
 #     options: {disableNameSuffixHash: true}
