@@ -217,7 +217,10 @@ impl UnreadyTracker {
             self.next_query = Instant::now() + DIAGNOSIS_INTERVAL;
         }
         report.details.unready.clone_from(&self.last);
-        let Some(pod) = self.last.as_ref().filter(|_| is_due) else {
+        if !is_due {
+            return false;
+        }
+        let Some(pod) = &self.last else {
             return false;
         };
         self.first

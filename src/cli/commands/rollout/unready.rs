@@ -53,8 +53,11 @@ impl Diagnosis {
         let check = status.checks.iter().find(|it| it.required && !it.ok)?;
         let is_rejected = check.name == "rendered" && !status.configuration.rejections.is_empty();
         let has_exited = status.phase == "backing_off";
-        let changes = status.last_changes.iter().rev();
-        let output = last_output(changes).filter(|_| has_exited);
+        let output = if has_exited {
+            last_output(status.last_changes.iter().rev())
+        } else {
+            None
+        };
         Some(Diagnosis {
             condition: if is_rejected || has_exited {
                 Condition::Down
