@@ -4,7 +4,7 @@
 //! and needs the same permission as the watch.
 
 use futures::{Stream, StreamExt as _, stream};
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ListParams, PatchParams};
 use kube::core::{ObjectMeta, PartialObjectMeta};
@@ -12,12 +12,12 @@ use kube::{Api, Client};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
     ConfigMapRevision, ConfigMapRevisionId, Contents, Patch, Peer, RolloutState, STATE_ANNOTATION,
-    StateError, StoredCopyError, stored_copy_key,
+    SecretsId, StateError, StoredCopyError, stored_copy_key,
 };
 pub use kubesup_rollout::{ErrorKind, RolloutError};
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::{
-    CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES,
+    CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES, SECRETS,
 };
 use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchError, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
@@ -184,6 +184,25 @@ impl GroupRollout {
         compute(|| ConfigMapRevision::new(contents)).await
     }
 
+    /// Reads the Secrets, and returns only their ID.
+    pub async fn read_secrets(&self, names: &[String]) -> Result<SecretsId, RolloutError> {
+        let mut secrets = Vec::new();
+        for name in names {
+            if let Some(secret) = self.read_named::<Secret>(name, &SECRETS).await? {
+                let data = secret
+                    .data
+                    .into_iter()
+                    .flatten()
+                    .map(|(key, bytes)| (key, bytes.0.into()));
+                secrets.push((secret.metadata.uid.unwrap_or_default(), data.collect()));
+            }
+        }
+        Ok(SecretsId::of(
+            names,
+            secrets.iter().map(|(uid, data)| (uid.as_str(), data)),
+        ))
+    }
+
     /// Reads the members from the EndpointSlices of the peer Service.
     pub async fn read_peers(&self) -> Result<Vec<Peer>, RolloutError> {
         let (api, service) = (self.api::<EndpointSlice>(), &self.service);
@@ -255,7 +274,7 @@ impl GroupRollout {
         let named = ListParams::default().fields(&format!("metadata.name={name}"));
         // The name can come from the state, which other Pods write.
         let printable = sanitize(name);
-        let operation = format!("read ConfigMap {}/{printable}", self.namespace);
+        let operation = format!("read {} {}/{printable}", K::kind(&()), self.namespace);
         let list = call(&operation, permission.grant(&[printable]), api.list(&named)).await?;
         Ok(list
             .into_iter()

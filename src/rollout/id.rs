@@ -1,9 +1,12 @@
-//! Defines the identifiers of revisions, Pod templates and Pods.
+//! Defines the identifiers of revisions, Secrets, Pod templates and Pods.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
+
+use crate::Blob;
 
 /// The first 48 bits of a SHA-256 hash, written as 12 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -54,6 +57,44 @@ pub struct ConfigMapRevisionId(pub(crate) Digest);
 impl fmt::Display for ConfigMapRevisionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.0)
+    }
+}
+
+/// The identity of the Secrets that a Pod's annotations name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SecretsId {
+    names: Digest,
+    content: Digest,
+}
+
+impl SecretsId {
+    /// Hashes the sorted names, and the UID and the data of each Secret that exists, in the same order. The UID keeps
+    /// a reader of the state from testing guesses at a value.
+    pub fn of<'a>(
+        names: &[String],
+        secrets: impl IntoIterator<Item = (&'a str, &'a BTreeMap<String, Blob>)>,
+    ) -> SecretsId {
+        let fields = secrets.into_iter().flat_map(|(uid, data)| {
+            let entries = data
+                .iter()
+                .flat_map(|(key, value)| [key.as_bytes(), value.digest()]);
+            std::iter::once(uid.as_bytes()).chain(entries)
+        });
+        SecretsId {
+            names: Digest::of(names),
+            content: Digest::of(fields),
+        }
+    }
+
+    /// Returns whether both IDs describe Secrets with the same names.
+    pub(crate) fn has_same_names(self, other: SecretsId) -> bool {
+        self.names == other.names
+    }
+}
+
+impl Default for SecretsId {
+    fn default() -> SecretsId {
+        SecretsId::of(&[], [])
     }
 }
 

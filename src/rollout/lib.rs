@@ -47,13 +47,15 @@
 //!    window, in case the Pod is at fault. If no Pod is available, members that have waited that long join
 //!    the retry, up to a majority, in case the program needs a quorum.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
-//!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, a
-//!    program must have [applied](Outcome::Applied) the revision. Until then, the rollout is
+//!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, the
+//!    revision must have enough [`Evidence`]. Until then, the rollout is
 //!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do
 //!    not. The window does not run during a rolling update or after an undo.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret.
+//! 10. **A revert needs no canary and no evidence,** if it restores the previous stable revision with the same Pod
+//!     template and Secrets. After a failure, it is an ordinary edit.
 //!
 //! A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
 //! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision.
@@ -96,8 +98,7 @@
 //! # Commands
 //!
 //! - `kubesup rollout status` prints a [`Summary`]. With `--wait`, it builds a [`ConfigMapRevision`] of
-//!   [`Group::config_maps`], and waits while [`Summary::phase_of`] its revision is `Progressing`. It fails if that
-//!   revision [is held](Summary::is_held).
+//!   [`Group::config_maps`] and a [`SecretsId`] of [`Group::secrets`], and waits for a final [`Summary::verdict`].
 //! - `kubesup rollout retry` and `promote` call [`RolloutState::retry`] or [`RolloutState::promote`], and send
 //!   [`Patch::new`]. After a conflict, they read the state and start again.
 
@@ -119,7 +120,7 @@ mod workload;
 
 pub use blob::Blob;
 pub use error::{ErrorKind, RolloutError};
-pub use id::{ConfigMapRevisionId, PodId, TemplateHash, TemplateId};
+pub use id::{ConfigMapRevisionId, PodId, SecretsId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
@@ -132,10 +133,10 @@ pub use revision::{
 };
 pub use settings::RolloutSettings;
 pub use state::{
-    Canary, CommandError, Failure, Group, Outcome, RolloutPhase, RolloutState, Row, Slot,
-    StableTemplate, Stage, StateError,
+    Canary, CommandError, Context, Evidence, Failure, Group, Load, Outcome, Role, RolloutPhase,
+    RolloutState, Row, Slot, StableTemplate, Stage, StateError,
 };
-pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Wait};
+pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Verdict, Wait};
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 
 /// The annotation that contains the [`RolloutState`].

@@ -7,6 +7,7 @@
 //! | `copies` | Which revision replaces a failed revision. |
 //! | `retry` | When a failed revision gets another attempt. |
 //! | `secrets` | When a Secret may be loaded. |
+//! | `report` | What the member's row says about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
 
@@ -14,6 +15,7 @@ mod choose;
 mod copies;
 mod fail;
 mod plan;
+mod report;
 mod requests;
 mod retry;
 mod secrets;
@@ -75,6 +77,8 @@ pub struct Member {
     needs_restart: Option<ConfigMapRevisionId>,
     /// Whether the planned restart or the Secret may proceed without a slot.
     is_overdue: bool,
+    /// Whether a promotion has failed with the current revision and Secrets, and no member has been promoted since.
+    has_failed_promotion: bool,
     since: Since,
 }
 
@@ -135,6 +139,7 @@ impl Member {
             retries: Retries::after(handover),
             needs_restart: None,
             is_overdue: false,
+            has_failed_promotion: false,
             since: Since::default(),
         }
     }
@@ -146,7 +151,11 @@ impl Member {
         if !was_held && !self.local.terminating {
             events.extend(self.held_target().map(Event::Held));
         }
+        let was_new = self.history == ContainerHistory::New;
         self.track_conditions(now);
+        if was_new && self.history > ContainerHistory::New {
+            events.extend(self.fallback_event());
+        }
         if !self.local.terminating {
             self.track_copies(now);
             self.forget_failure(now);
@@ -187,6 +196,7 @@ impl Member {
             edits: self.decision.edits,
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
+            stable: self.group().map(|group| group.stable),
             may_return: self.attempted().is_some_and(|it| self.can_return_from(it)),
             checks_often: phase == Some(RolloutPhase::Progressing) || self.since.slot.is_some(),
         }
@@ -276,7 +286,12 @@ impl Member {
 
     /// Describes the last known state of the rollout, and this member's problems.
     pub fn summary(&self) -> Summary {
-        let mut summary = Summary::new(self.client.state(), self.roster.peers(), self.workload());
+        let mut summary = Summary::new(
+            self.client.state(),
+            self.roster.peers(),
+            self.workload(),
+            None,
+        );
         summary.problems = self.problems();
         summary
     }
@@ -316,6 +331,7 @@ impl Member {
                     self.since.latest = now;
                     self.client.config_maps_changed();
                 }
+                self.track_promotion(&local);
                 self.local = local;
             }
             Input::Peers(peers) => self.roster.set_peers(peers),
@@ -363,6 +379,7 @@ impl Member {
         };
         self.history = self.history.max(history);
         self.track_retries(now);
+        self.has_failed_promotion &= !self.has_promoted_peer();
         track(
             &mut self.since.secrets,
             self.local.secrets != SecretProgress::Settled,

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, Failure, Owner, Patch, Peer, PodId, RolloutError,
-    RolloutSettings, RolloutState, StateError, StoredCopyError, TemplateHash, Wait,
+    ConfigMapRevision, ConfigMapRevisionId, Evidence, Failure, Load, Owner, Patch, Peer, PodId,
+    Role, RolloutError, RolloutSettings, RolloutState, SecretsId, StateError, StoredCopyError,
+    TemplateHash, Wait,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -83,6 +85,16 @@ pub struct Local {
     pub exit_cause: Option<String>,
     /// The attempted revision, if the program started with it or confirmed its reload.
     pub applied: Option<ConfigMapRevisionId>,
+    /// The attempted revision, and the evidence that a new Pod can start with it.
+    pub evidence: Option<(ConfigMapRevisionId, Evidence)>,
+    /// The sorted names of the Secrets, including optional ones.
+    pub secret_names: Arc<[String]>,
+    /// The latest Secrets, after the debounce period.
+    pub secrets_id: SecretsId,
+    /// The result with those Secrets, the watched files and the cluster state.
+    pub load: Load,
+    /// The reason for [`Load::Rejected`]. It is stored in a ConfigMap, so it must not contain private text.
+    pub rejection: Option<String>,
     /// The progress of a change to the Secrets or the watched files.
     pub secrets: SecretProgress,
     /// The number of changes to the Secrets and the watched files that this container has observed.
@@ -93,8 +105,10 @@ pub struct Local {
     pub health: MemberHealth,
     /// Whether a planned restart is waiting or draining. Clear this when `health` changes to `Starting`.
     pub wants_restart: bool,
-    /// Whether this member is the leader.
+    /// Whether this member holds the Lease.
     pub leader: bool,
+    /// The program's role, if the group elects a leader.
+    pub role: Option<Role>,
     /// Whether this Pod is being deleted. A stop of only the container must not set this.
     pub terminating: bool,
 }
@@ -118,8 +132,10 @@ pub struct Grant {
     pub attempt: Option<AttemptSpec>,
     /// The edits that are granted before their attempt begins.
     pub edits: Edits,
-    /// The ConfigMaps that the member returns to after a failure, unless it has a signaled copy.
+    /// The ConfigMaps that the member returns to after a failure, unless it has an unconfirmed copy.
     pub own_copy: Option<ConfigMapRevision>,
+    /// The group's stable revision, which needs no more evidence.
+    pub stable: Option<ConfigMapRevisionId>,
     /// Whether the cache must have the own copy instead of the revision on disk. In a group, the next container starts
     /// with the cached revision if it cannot reach the API server.
     pub caches_only_own_copy: bool,
@@ -303,12 +319,19 @@ pub enum Event {
     Failed(ConfigMapRevisionId, Failure),
     /// This revision became the stable revision.
     Complete(ConfigMapRevisionId),
-    /// This target has reached all members, but no program has applied it.
+    /// This target has reached all members, but lacks [`Evidence`].
     Unconfirmed(ConfigMapRevisionId),
     /// This member holds this target back, because the rolling update with which it arrived was undone.
     Held(ConfigMapRevisionId),
     /// A planned restart or a Secret proceeds, because it has waited too long for a slot.
     SlotTimeout,
+    /// The program has started with an older revision, because it could not use the latest revision.
+    Fallback {
+        /// The revision that has failed, or with which the program could not start.
+        latest: ConfigMapRevisionId,
+        /// The revision with which the program has become healthy.
+        used: ConfigMapRevisionId,
+    },
     /// This member loads the stored copy of this stable revision.
     StoredCopy(ConfigMapRevisionId),
 }
@@ -323,6 +346,7 @@ impl Event {
             Event::Unconfirmed(_) => "RolloutUnconfirmed",
             Event::Held(_) => "RolloutHeld",
             Event::SlotTimeout => "RolloutSlotTimeout",
+            Event::Fallback { .. } => "RolloutFallback",
             Event::StoredCopy(_) => "RolloutStoredCopy",
         }
     }
@@ -331,7 +355,7 @@ impl Event {
     pub fn is_warning(&self) -> bool {
         matches!(
             self,
-            Event::Failed(..) | Event::Held(_) | Event::SlotTimeout
+            Event::Failed(..) | Event::Held(_) | Event::SlotTimeout | Event::Fallback { .. }
         )
     }
 }
@@ -346,12 +370,16 @@ impl fmt::Display for Event {
             Event::Complete(revision) => write!(f, "revision {revision} is stable"),
             Event::Unconfirmed(revision) => write!(
                 f,
-                "revision {revision} is signaled, but becomes stable only after a container has started with it"
+                "revision {revision} is unconfirmed, and becomes stable only after a new Pod has started with it"
             ),
             Event::Held(revision) => write!(f, "revision {revision} is {}", Wait::Undone),
             Event::SlotTimeout => {
                 f.write_str("proceeding without a slot, because rollout-timeout has expired")
             }
+            Event::Fallback { latest, used } => write!(
+                f,
+                "started with the older revision {used}, because revision {latest} did not work; fix or revert the ConfigMap"
+            ),
             Event::StoredCopy(revision) => write!(
                 f,
                 "loading the stored copy of stable revision {revision}, because the latest revision has failed or is not stable yet"

@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use crate::id::Digest;
 use crate::{
-    Cause, ConfigMapRevisionId, Peer, PodId, RolloutSettings, STATE_ANNOTATION, TemplateHash,
-    TemplateId, Workload, WorkloadRef,
+    Cause, ConfigMapRevisionId, Peer, PodId, RolloutSettings, STATE_ANNOTATION, SecretsId,
+    TemplateHash, TemplateId, Workload, WorkloadRef,
 };
 
 /// The version of the JSON format.
-const VERSION: u64 = 4;
+const VERSION: u64 = 5;
 
 /// The content of the state annotation.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -34,10 +34,16 @@ pub struct Group {
     pub template: Option<TemplateId>,
     /// The names of the ConfigMaps that make up a revision, including optional ones.
     pub config_maps: Vec<String>,
+    /// The sorted names of the members' Secrets, including optional ones.
+    pub secrets: Vec<String>,
     /// The revision that a new Pod starts with if the target has failed.
     pub stable: ConfigMapRevisionId,
     /// The Pod template with which `stable` is known to work.
     pub stable_template: Option<StableTemplate>,
+    /// The context in which `stable` last worked.
+    pub stable_context: Option<Context>,
+    /// The previous stable revision and its context, unless a revert to it has failed.
+    pub previous: Option<(ConfigMapRevisionId, Context)>,
     /// The size of the stable revision's stored copy in bytes, or `None` if it has none.
     pub stored_size: Option<usize>,
     /// The revision that the group is rolling out, or rolled out last.
@@ -50,9 +56,18 @@ pub struct Group {
     pub is_release: bool,
     /// The number of Pods that worked when a member began to load a Secret. It is kept until that many work again.
     pub secret_floor: Option<usize>,
+    /// The error of one member with [`Load::Rejected`], without private text. Escape it before you print it.
+    pub rejection: Option<(PodId, String)>,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,
+}
+
+/// The inputs other than the ConfigMaps with which all members run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Context {
+    template: Option<TemplateHash>,
+    secrets: SecretsId,
 }
 
 /// The two identities of the stable revision's Pod template.
@@ -74,7 +89,7 @@ pub enum Stage {
     Repairing,
     /// A member was healthy with the target for the stability window, so all members may follow.
     Proven,
-    /// The rollout has ended, but no program has applied the target, so the target is not stable yet.
+    /// The rollout has ended, but the target lacks [`Evidence`], so it is not stable yet.
     Unconfirmed,
     /// All members apply the target without slots or rollback.
     Promoted,
@@ -113,6 +128,14 @@ pub struct Row {
     pub slot: Option<Slot>,
     /// The program's result with `revision`.
     pub outcome: Outcome,
+    /// The member's evidence for `revision`. `None` until the Pod has been healthy and ready with it.
+    pub evidence: Option<Evidence>,
+    /// The latest Secrets that the member has observed.
+    pub secrets: SecretsId,
+    /// The member's result with `secrets`, its watched files and the cluster state.
+    pub load: Load,
+    /// The member's role, if the group elects a leader.
+    pub role: Option<Role>,
     /// Whether the member returns to `revision` if an edit fails.
     pub is_fallback: bool,
     /// Whether an exit of the container fails `revision`, because the program worked before it received the revision.
@@ -139,6 +162,60 @@ pub enum Outcome {
     Broken,
 }
 
+/// What a member knows about whether a new Pod can start with a revision. The greatest value decides for the group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Evidence {
+    /// On this member, a start reads the same files as with a revision that had enough evidence.
+    Unneeded,
+    /// The program confirmed the reload, but no check has passed.
+    NoCheck,
+    /// A check has passed, but the program has not confirmed a reload.
+    NoReload,
+    /// The files were only written or signaled.
+    NoCheckOrReload,
+    /// The `install` hook has not run with the revision.
+    NoInstall,
+    /// The program of this Pod could not start with the revision.
+    FailedStart,
+    /// The program started with the revision, or the revision passed a check and a confirmed reload.
+    Tested,
+}
+
+impl Evidence {
+    /// Returns whether the revision may become stable.
+    pub fn is_enough(self) -> bool {
+        matches!(self, Evidence::Unneeded | Evidence::Tested)
+    }
+}
+
+/// A member's result with the inputs that have no canary and no rollback.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Load {
+    /// A Secret or a watched file has no result yet. A change to the cluster state is never pending.
+    #[default]
+    Pending,
+    /// The program has loaded them, or the settings only write them.
+    Loaded,
+    /// The program has only been signaled since a Secret changed.
+    Signaled,
+    /// Together with this revision, they fail to render, fail the check or the reload, or have broken the program.
+    Rejected(ConfigMapRevisionId),
+}
+
+/// A member's role in a group that elects a leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Role {
+    /// No other variant applies.
+    Follower,
+    /// The program is promoted, and has passed a health check since.
+    Leader,
+    /// The member's last term ended because its program did not work as the leader.
+    FailedLeader,
+}
+
 /// A member's recorded permission to disrupt its program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -156,7 +233,7 @@ pub enum RolloutPhase {
     Progressing,
     /// The target is the stable revision.
     Complete,
-    /// The rollout has ended, but a program has only been signaled. The target can already be stable.
+    /// The rollout has ended, but the target lacks [`Evidence`], or a program has not confirmed that it has loaded it.
     Unconfirmed,
     /// The target has failed.
     Failed,
@@ -281,15 +358,50 @@ impl Group {
             Stage::Failed(_) => RolloutPhase::Failed,
             Stage::Unconfirmed => RolloutPhase::Unconfirmed,
             _ if self.target != self.stable => RolloutPhase::Progressing,
-            _ if self.has_outcome(self.target, Outcome::Signaled) => RolloutPhase::Unconfirmed,
+            _ if self.is_signaled() => RolloutPhase::Unconfirmed,
             _ => RolloutPhase::Complete,
         }
     }
 
-    /// Returns whether a member has this outcome with the revision.
-    pub(crate) fn has_outcome(&self, revision: ConfigMapRevisionId, outcome: Outcome) -> bool {
+    /// Returns whether a member has the target's files, but its program has not confirmed them.
+    fn is_signaled(&self) -> bool {
         let mut rows = self.rows.values();
-        rows.any(|row| row.revision == revision && row.outcome == outcome)
+        rows.any(|row| row.revision == self.target && row.outcome == Outcome::Signaled)
+    }
+
+    /// Returns the evidence for a revision among the members that `counts` selects.
+    pub(crate) fn evidence(
+        &self,
+        revision: ConfigMapRevisionId,
+        counts: impl Fn(PodId) -> bool,
+    ) -> Option<Evidence> {
+        let rows = self.rows.iter();
+        rows.filter(|(id, row)| row.revision == revision && counts(**id))
+            .filter_map(|(_, row)| row.evidence)
+            .max()
+    }
+
+    /// Returns whether the evidence of all members lets a revision become stable.
+    pub(crate) fn has_evidence(&self, revision: ConfigMapRevisionId) -> bool {
+        self.evidence(revision, |_| true)
+            .is_some_and(Evidence::is_enough)
+    }
+
+    /// Returns the Pod template and the Secrets, if all members have the same.
+    pub(crate) fn context(&self) -> Option<Context> {
+        let mut contexts = self.rows.values().map(|row| Context {
+            template: row.template_hash,
+            secrets: row.secrets,
+        });
+        let first = contexts.next()?;
+        contexts.all(|context| context == first).then_some(first)
+    }
+
+    /// Returns whether the target restores the previous stable revision, with the same Pod template and Secrets.
+    pub(crate) fn is_revert(&self) -> bool {
+        self.previous.is_some_and(|(revision, context)| {
+            revision == self.target && Some(context) == self.context()
+        })
     }
 
     /// Returns the state of a member's revision, as users see it. An older edit that was never applied has none.
@@ -328,7 +440,7 @@ impl Group {
         if self.is_proven(self.target)
             && latest != self.stable
             && self.common_revision() == Some(self.target)
-            && self.has_outcome(self.target, Outcome::Applied)
+            && self.has_evidence(self.target)
         {
             self.set_stable(self.target);
         }
@@ -385,6 +497,7 @@ impl Group {
     /// Makes `revision` stable.
     pub(crate) fn set_stable(&mut self, revision: ConfigMapRevisionId) {
         if self.stable != revision {
+            self.previous = self.stable_context.take().map(|it| (self.stable, it));
             (self.stable, self.stored_size) = (revision, None);
         }
         self.is_release &= revision != self.target;

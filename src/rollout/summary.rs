@@ -1,10 +1,11 @@
-//! Describes a rollout for status output.
+//! Describes a rollout for status output, and decides the result of `kubesup rollout status --wait`.
 
 use std::fmt;
 
 use crate::{
-    ConfigMapRevisionId, Group, Outcome, PodId, RolloutError, RolloutPhase, RolloutSettings,
-    RolloutState, Row, Stage, StateError, StoredCopyError, Update, Workload,
+    ConfigMapRevisionId, Evidence, Group, Load, Outcome, PodId, Role, RolloutError, RolloutPhase,
+    RolloutSettings, RolloutState, Row, SecretsId, Stage, StateError, StoredCopyError, Update,
+    Workload,
 };
 
 /// The maximum number of members in a group that uses `rollout: canary`.
@@ -43,6 +44,56 @@ pub struct Summary {
     pub waiting: Option<Wait>,
     /// The problems that the state and the peers reveal.
     pub problems: Vec<Problem>,
+    /// Whether the workload wants no Pods.
+    is_scaled_to_zero: bool,
+}
+
+/// The number of members whose promotion must fail before `kubesup rollout status --wait` fails.
+///
+/// A single failure can be the fault of that Pod.
+const FAILED_PROMOTIONS: usize = 2;
+
+/// The result of `kubesup rollout status --wait`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// The result is not final.
+    Progressing,
+    /// The revision is stable, and the desired number of Pods is available with it and with the current Secrets. No
+    /// Pod has a rejection, and a group that elects a leader has a promoted one.
+    Complete,
+    /// The workload wants no Pods, so there is nothing to wait for.
+    NoReplicas,
+    /// As `Complete`, but the revision is not stable, because it has only this evidence.
+    Unconfirmed(Evidence),
+    /// As `Complete`, but this many programs have not confirmed that they have loaded the revision or the Secrets.
+    Signaled(usize),
+    /// The revision has failed.
+    Failed,
+    /// The revision waits for the user, because its release was undone.
+    Held,
+    /// A member has [`Load::Rejected`].
+    Rejected {
+        /// The name of the Pod.
+        pod: String,
+        /// The error. Another Pod wrote the text, so escape it before you print it.
+        reason: String,
+    },
+    /// No member is promoted, and the promotion of these Pods has failed.
+    NoLeader(Vec<String>),
+}
+
+impl Verdict {
+    /// Returns the phase that `kubesup rollout status` shows.
+    pub fn phase(&self) -> RolloutPhase {
+        match self {
+            Verdict::Progressing | Verdict::Held => RolloutPhase::Progressing,
+            Verdict::Complete | Verdict::NoReplicas => RolloutPhase::Complete,
+            Verdict::Unconfirmed(_) | Verdict::Signaled(_) => RolloutPhase::Unconfirmed,
+            Verdict::Failed | Verdict::Rejected { .. } | Verdict::NoLeader(_) => {
+                RolloutPhase::Failed
+            }
+        }
+    }
 }
 
 /// The progress of one member.
@@ -50,6 +101,8 @@ pub struct Summary {
 pub struct MemberSummary {
     /// The Pod's name.
     pub name: String,
+    /// The Pod's ID.
+    pub id: PodId,
     /// Whether the Pod is serving.
     pub available: bool,
     /// The member's row, or `None` if it has not joined.
@@ -84,6 +137,10 @@ pub enum Wait {
     },
     /// These members have the target's files, but their program has not worked with them.
     Load(Vec<String>),
+    /// These members have not loaded the current Secrets, watched files or cluster state.
+    Inputs(Vec<String>),
+    /// No available member is promoted.
+    Leader,
     /// A Secret has broken these Pods, so no other member changes.
     Secret(Vec<String>),
     /// These members can apply the target.
@@ -140,6 +197,12 @@ impl fmt::Display for Wait {
             ),
             Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window, which each edit restarts"),
             Wait::Load(pods) => write!(f, "{} to load the revision; if this lasts, check the log", Names(pods)),
+            Wait::Inputs(pods) => write!(
+                f,
+                "{} to load the current Secrets and files; if this lasts, run kubesup status",
+                Names(pods)
+            ),
+            Wait::Leader => f.write_str("a leader to be elected and promoted; if this lasts, run kubesup status"),
             Wait::Secret(pods) => write!(
                 f,
                 "{} to recover from a change to a Secret or a watched file; fix that change, or run kubesup rollout \
@@ -187,6 +250,14 @@ pub enum Problem {
         "a change to a Secret or a watched file waits, because the rolling update replaces this Pod; finish or undo the update, or run kubesup rollout promote"
     )]
     SecretHeld,
+    /// The caller cannot read a Secret.
+    #[error("cannot verify that the Pods have the current Secrets: {0}")]
+    UnreadableSecret(RolloutError),
+    /// Some members name other Secrets than the state does.
+    #[error(
+        "cannot verify that the Pods have the current Secrets, because they use different Secrets"
+    )]
+    OtherSecrets,
     /// Two members have these settings.
     #[error(
         "members have different rollout settings ({0}, and {1}), so the lowest rollout-max-unavailable applies; use the same settings in all Pods"
@@ -202,19 +273,37 @@ pub enum Problem {
 impl Summary {
     /// Describes `state`. A caller that has read `binaryData` should also check the stable revision's stored copy, and
     /// add a [`Problem::StoredCopy`] if [`Group::stored_size`] is set and the stored copy is missing or cannot be
-    /// decoded.
-    pub fn new(state: &RolloutState, peers: &[Peer], workload: Option<&Workload>) -> Summary {
+    /// decoded. `secrets` is the current content of [`Group::secrets`], if the caller has read it.
+    pub fn new(
+        state: &RolloutState,
+        peers: &[Peer],
+        workload: Option<&Workload>,
+        secrets: Option<SecretsId>,
+    ) -> Summary {
         let group = state.group.as_ref();
         let mut members: Vec<_> = peers
             .iter()
             .filter(|peer| !peer.terminating)
             .map(|peer| MemberSummary {
                 name: peer.name.clone(),
+                id: peer.id,
                 available: peer.serving,
                 row: group.and_then(|group| group.rows.get(&peer.id)).copied(),
             })
             .collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
+        let mut problems = problems(group, peers.len());
+        let update = workload.and_then(|workload| workload.update);
+        if let Some(secrets) = secrets {
+            let rows = members.iter_mut().filter_map(|member| member.row.as_mut());
+            for row in rows.filter(|row| row.secrets != secrets) {
+                if row.secrets.has_same_names(secrets) {
+                    row.load = Load::Pending;
+                } else if update.is_none() && !problems.contains(&Problem::OtherSecrets) {
+                    problems.push(Problem::OtherSecrets);
+                }
+            }
+        }
         let waiting = match group {
             Some(group) => wait(group, &members, peers, workload),
             None => Some(Wait::Join),
@@ -223,30 +312,82 @@ impl Summary {
             group: group.cloned(),
             members,
             waiting,
-            problems: problems(group, peers.len()),
+            problems,
+            // The desired number of a DaemonSet is unknown until its controller has observed it.
+            is_scaled_to_zero: workload.is_some_and(|it| it.replicas == 0)
+                && update != Some(Update::Progressing),
         }
     }
 
-    /// Returns whether the latest revision waits for the user, because its release was undone.
-    pub fn is_held(&self, latest: ConfigMapRevisionId) -> bool {
-        self.waiting == Some(Wait::Undone)
-            && self.group.as_ref().is_some_and(|it| it.target == latest)
-    }
-
-    /// Returns the outcome for the latest revision. It is `Complete` only if that revision is stable,
-    /// no update is in progress, and the desired number of Pods is available and has applied the revision.
-    pub fn phase_of(&self, latest: ConfigMapRevisionId) -> RolloutPhase {
-        let Some(group) = self.group.as_ref().filter(|group| group.target == latest) else {
-            return RolloutPhase::Progressing;
+    /// Decides the result for `latest`, which is the current content of the ConfigMaps. No other function does.
+    pub fn verdict(&self, latest: ConfigMapRevisionId) -> Verdict {
+        // The update replaces the Pods, and a failed edit is tried again with the new Pod template.
+        let is_updating = matches!(self.waiting, Some(Wait::Update(..)));
+        let group = self
+            .group
+            .as_ref()
+            .filter(|group| group.target == latest && !is_updating);
+        if group.is_some_and(|group| group.failure().is_some()) {
+            return Verdict::Failed;
+        }
+        if self.is_scaled_to_zero {
+            return Verdict::NoReplicas;
+        }
+        let Some(group) = group else {
+            return Verdict::Progressing;
         };
-        match (group.phase(), &self.waiting) {
-            // A failed edit is tried again with the new Pod template.
-            (_, Some(Wait::Update(..))) => RolloutPhase::Progressing,
-            (RolloutPhase::Failed, _) => RolloutPhase::Failed,
-            (phase, None) => phase,
-            (_, Some(_)) => RolloutPhase::Progressing,
+        let pods = |matches: &dyn Fn(PodId, Row) -> bool| -> Vec<String> {
+            let members = self
+                .members
+                .iter()
+                .filter(|it| it.row.is_some_and(|row| matches(it.id, row)));
+            members.map(|member| member.name.clone()).collect()
+        };
+        if let Some((rejecting, reason)) = group.rejection.clone()
+            && let Some(pod) =
+                pods(&|id, row| id == rejecting && row.load == Load::Rejected(latest)).pop()
+        {
+            return Verdict::Rejected { pod, reason };
+        }
+        let failed = pods(&|_, row| {
+            row.role == Some(Role::FailedLeader)
+                && row.revision == latest
+                && row.load != Load::Pending
+        });
+        if lacks_leader(&self.members) && failed.len() >= FAILED_PROMOTIONS.min(self.members.len())
+        {
+            return Verdict::NoLeader(failed);
+        }
+        let signaled =
+            pods(&|_, row| row.outcome == Outcome::Signaled || row.load == Load::Signaled);
+        match (&self.waiting, missing_evidence(group, &self.members)) {
+            (Some(Wait::Undone), _) => Verdict::Held,
+            (Some(_), _) => Verdict::Progressing,
+            (None, Some(evidence)) => Verdict::Unconfirmed(evidence),
+            (None, None) if !signaled.is_empty() => Verdict::Signaled(signaled.len()),
+            (None, None) => Verdict::Complete,
         }
     }
+}
+
+/// Returns whether the members elect a leader, and no available member is promoted.
+fn lacks_leader(members: &[MemberSummary]) -> bool {
+    let role = |member: &MemberSummary| member.row?.role;
+    members.iter().any(|it| role(it).is_some())
+        && !members
+            .iter()
+            .any(|it| it.available && role(it) == Some(Role::Leader))
+}
+
+/// Returns the evidence of the available members if the rollout has ended, and that evidence is not enough.
+fn missing_evidence(group: &Group, members: &[MemberSummary]) -> Option<Evidence> {
+    if group.stage != Stage::Unconfirmed {
+        return None;
+    }
+    let is_available = |id| members.iter().any(|it| it.id == id && it.available);
+    group
+        .evidence(group.target, is_available)
+        .filter(|evidence| !evidence.is_enough())
 }
 
 fn wait(
@@ -299,6 +440,8 @@ fn wait(
     let pending = names(&|member| member.available && outcome(member) == Some(Outcome::Pending));
     let behind = names(&|member| member.available && has_target(member) == Some(false));
     let newcomers = names(&|member| member.available && member.row.is_none());
+    let is_loaded = |row: Row| matches!(row.load, Load::Loaded | Load::Signaled);
+    let outdated = names(&|member| member.available && !member.row.is_some_and(is_loaded));
     if group.is_below_floor(peers, desired) {
         Some(Wait::Secret(names(&|member| {
             !member.available || outcome(member) == Some(Outcome::Broken)
@@ -313,8 +456,14 @@ fn wait(
         Some(Wait::Newcomers(newcomers))
     } else if !pending.is_empty() {
         Some(Wait::Load(pending))
+    } else if !outdated.is_empty() {
+        Some(Wait::Inputs(outdated))
+    } else if lacks_leader(members) {
+        Some(Wait::Leader)
+    } else if group.target != group.stable && missing_evidence(group, members).is_none() {
+        Some(Wait::Completion)
     } else {
-        (group.phase() == RolloutPhase::Progressing).then_some(Wait::Completion)
+        None
     }
 }
 

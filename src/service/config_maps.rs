@@ -1,9 +1,9 @@
-//! Converts between the sources of a revision and its [`ConfigMapRevision`].
+//! Converts between the sources of a revision and its [`ConfigMapRevision`], and identifies its Secrets.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kubesup_rollout::ConfigMapRevision;
+use kubesup_rollout::{ConfigMapRevision, SecretsId};
 use kubesup_settings::ObjectKind;
 use kubesup_state::{Object, ObservedState, Part, References, Sources};
 
@@ -17,8 +17,23 @@ fn config_maps(sources: &Sources) -> impl Iterator<Item = (&String, &Arc<Object>
 
 /// Returns the names of the ConfigMaps, including optional ones.
 pub(crate) fn names(references: &References) -> Vec<String> {
+    names_of(references, ObjectKind::ConfigMap)
+}
+
+/// Returns the names of the Secrets, including optional ones, and their ID.
+pub(crate) fn secrets(sources: &Sources) -> (Arc<[String]>, SecretsId) {
+    let names = names_of(&sources.references, ObjectKind::Secret);
+    let secrets = sources.objects.iter().filter(|(part, _)| part.is_secret());
+    let id = SecretsId::of(
+        &names,
+        secrets.map(|(_, it)| (it.uid.as_str(), &it.content)),
+    );
+    (names.into(), id)
+}
+
+fn names_of(references: &References, wanted: ObjectKind) -> Vec<String> {
     let named = references.iter();
-    let named = named.filter(|(_, kind, _)| *kind == ObjectKind::ConfigMap);
+    let named = named.filter(|(_, kind, _)| *kind == wanted);
     let sorted: BTreeSet<_> = named.map(|(.., object)| object.name.as_str()).collect();
     sorted.into_iter().map(str::to_owned).collect()
 }

@@ -17,6 +17,7 @@
 mod admission;
 mod binds;
 mod current;
+mod evidence;
 mod intake;
 mod message;
 mod min_members;
@@ -38,9 +39,10 @@ use std::time::Duration;
 
 use admission::Admission;
 use current::CurrentState;
+use evidence::PassedSteps;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::Grant;
+use kubesup_rollout::{Grant, SecretsId};
 use kubesup_settings::Settings;
 pub(crate) use message::{Conclusion, Facts, Input, Output, RestartTurn};
 pub(crate) use revisions::Revision;
@@ -82,8 +84,9 @@ pub(crate) struct Configuration {
     delivered: Option<DiskUpdate>,
     /// The last update that the program loaded.
     loaded: Option<DiskUpdate>,
-    /// The last revision that the program started with, or whose reload it confirmed.
-    applied: Option<Revision>,
+    passed: PassedSteps,
+    /// The last Secrets that the program loaded other than through an unconfirmed signal.
+    applied_secrets: Option<SecretsId>,
     /// The time before which the kubelet's verdict can describe the previous process.
     stale_probe_until: Option<Duration>,
     admission: Admission,
@@ -120,7 +123,8 @@ impl Configuration {
             demotion: Demotion::Settled,
             delivered: None,
             loaded: None,
-            applied: None,
+            passed: PassedSteps::default(),
+            applied_secrets: None,
             stale_probe_until: None,
             admission: Admission::default(),
             has_passed_check: false,

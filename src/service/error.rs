@@ -177,6 +177,23 @@ impl RevisionError {
     }
 }
 
+/// The reason why a running program keeps its previous files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LoadError {
+    /// The changed Secrets that the program has not loaded, such as `Secret shop/tls`.
+    pub(crate) secrets: Vec<String>,
+    pub(crate) cause: RevisionError,
+}
+
+impl fmt::Display for LoadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.secrets.as_slice() {
+            [] => write!(f, "cannot update the files: {}", self.cause),
+            secrets => write!(f, "cannot load {}: {}", secrets.join(", "), self.cause),
+        }
+    }
+}
+
 /// A change that kubesup rolled back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Rollback {

@@ -343,17 +343,24 @@ impl Rollout {
             && facts.program.is_restart_permitted()
             && health != MemberHealth::Starting;
         let (secrets, secret_changes) = configuration.secrets();
+        let (load, rejection) = configuration.load(progress.map(|(_, report)| report));
         Local {
             latest: is_known.then(|| latest.config_maps.clone()),
             written: written.map(|it| it.config_maps.clone()),
             exit_cause: self.local.exit_cause.clone(),
             applied: configuration.applied(),
+            evidence: configuration.evidence(),
+            secret_names: Arc::clone(&latest.secret_names),
+            secrets_id: latest.secrets,
+            load,
+            rejection: rejection.map(|error| private::omit(&error.to_string())),
             secrets,
             secret_changes,
             progress: progress.map(|(attempt, report)| (*attempt, to_progress(report))),
             health,
             wants_restart: wants_slot || is_restarting,
             leader: facts.leadership.leader_term().is_some(),
+            role: facts.leadership.rollout_role(facts.program),
             terminating: facts.observed.termination.is_some(),
         }
     }

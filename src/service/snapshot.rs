@@ -87,7 +87,7 @@ impl Snapshot {
             stable: self.revisions.stable.as_ref(),
             ..RevisionStates::default()
         };
-        if self.status.signaled {
+        if self.status.signaled || self.revisions.is_only_written {
             states.signaled = self.revisions.loaded.as_ref();
         } else {
             states.applied = self.revisions.loaded.as_ref();
@@ -163,6 +163,8 @@ pub struct TrackedRevisions {
     pub stable: Option<RevisionInfo>,
     /// Whether an error keeps a part of `latest` from the disk. An error with new endpoints alone rejects no revision.
     pub is_rejected: bool,
+    /// Whether the program of a member has not confirmed the ConfigMaps in `loaded`, as with a file that nothing reloads.
+    pub is_only_written: bool,
 }
 
 /// A revision in one state.

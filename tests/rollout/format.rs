@@ -28,7 +28,7 @@ pub fn stored_copy(name: &str, text: &str) -> String {
 /// Returns the state annotation for a group, with a valid checksum.
 pub fn annotation(group: &Value) -> String {
     let checksum = id(&[group.to_string().as_bytes()]);
-    json!({"version": 4, "checksum": checksum, "group": group}).to_string()
+    json!({"version": 5, "checksum": checksum, "group": group}).to_string()
 }
 
 fn id(parts: &[&[u8]]) -> String {

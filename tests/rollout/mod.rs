@@ -5,6 +5,7 @@ mod format;
 mod group;
 mod invalid_state;
 mod output;
+mod success;
 
 use group::{Group, STATE};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};

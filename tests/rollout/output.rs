@@ -15,7 +15,7 @@ use crate::support::{repository, wait_for, wait_until};
 
 impl Group {
     /// Returns an API server that can forward the ports of the first two Pods.
-    fn forwarding_server(&self) -> PortForwardServer {
+    pub fn forwarding_server(&self) -> PortForwardServer {
         let pods = [(0, "demo-0"), (1, "demo-1")].map(|(number, name)| ForwardedPod {
             name,
             phase: "Running",
@@ -321,7 +321,7 @@ fn signal_is_reported_as_unconfirmed() {
     let mut group = Group::empty().with_reload_signal().with_members(2);
     // The program ignores the signal, like a program that cannot reload an option.
     group.edit("new");
-    assert_outcome(&group.wait("3m"), 3, "2 of 2 Pods have not confirmed");
+    assert_outcome(&group.wait("3m"), 3, "no program has confirmed a reload");
     group.expect_state_everywhere("signaled");
     for number in [0, 1] {
         assert_eq!(group.journal(number), ["old"]);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
 use kubesup_cluster::workload;
-use kubesup_rollout::{CommandError, Event, Patch, RolloutPhase, RolloutState};
+use kubesup_rollout::{CommandError, Event, Patch, RolloutPhase, RolloutState, Verdict};
 use kubesup_settings::printable;
 use progress::{POLL_INTERVAL, print_new};
 use report::{Owner, Report};
@@ -48,7 +48,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Each query forwards a port, and most Pods are ready before the first one.
 const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The exit status of `kubesup rollout status --wait` if a program has not confirmed its reload.
+/// The exit status of `kubesup rollout status --wait` if the rollout is unconfirmed.
 const EXIT_UNCONFIRMED: i32 = 3;
 
 /// Shows or controls the rollout.
@@ -107,6 +107,11 @@ async fn wait(
             report?
         }
     };
+    if report.verdict() == Verdict::Held {
+        return Err(Failure::Unsuccessful(
+            Event::Held(report.latest.id()).to_string(),
+        ));
+    }
     let message =
         if let (Some(pod), Some(object)) = (&report.details.unready, report.owner.object()) {
             Some(pod.failure(&workload::argument(&object.workload.reference)))
@@ -128,7 +133,7 @@ async fn wait(
 }
 
 /// Prints each step, and returns the first report with a result that was read after `earliest`. The report has
-/// an unready Pod only if that Pod has failed the rolling update.
+/// an unready Pod only if that Pod has been down for too long.
 async fn poll(
     group: &SelectedGroup<'_>,
     earliest: Instant,
@@ -145,7 +150,7 @@ async fn poll(
                 owner: Owner::Forbidden(error),
                 ..
             }) => return Err(error.into()),
-            Ok(mut report) if report.phase() == RolloutPhase::Progressing => {
+            Ok(mut report) if report.verdict() == Verdict::Progressing => {
                 if Box::pin(tracker.has_failed(group, &mut report)).await {
                     return Ok(report);
                 }
@@ -153,10 +158,7 @@ async fn poll(
                 if let Some(problem) = report.fatal_problem() {
                     return Err(Failure::Query(problem.to_string()));
                 }
-                let latest = report.latest.id();
-                if report.summary.is_held(latest) && !is_early {
-                    return Err(Failure::Unsuccessful(Event::Held(latest).to_string()));
-                }
+
                 // The condition can be left from an earlier release, because an edit does not restart the deadline
                 // as a new checksum would.
                 if let Some((deadline, message)) = report.exceeded_deadline()
@@ -209,7 +211,7 @@ impl UnreadyTracker {
         }
     }
 
-    /// Adds the Pod to the report, and returns whether it has failed the rolling update.
+    /// Adds the Pod to the report, and returns whether it has been down for too long.
     async fn has_failed(&mut self, group: &SelectedGroup<'_>, report: &mut Report) -> bool {
         let is_due = Instant::now() >= self.next_query;
         if is_due {

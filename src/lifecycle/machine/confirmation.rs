@@ -40,7 +40,8 @@ impl Lifecycle {
         settings.reconfigure_confirm.is_some() && (!self.watches_files() || has_written_change())
     }
 
-    pub(super) fn watches_files(&self) -> bool {
+    /// Returns whether kubesup only writes the files, because the program watches them.
+    pub fn watches_files(&self) -> bool {
         self.policy.reconfigure == ReconfigureKind::None
     }
 

@@ -81,6 +81,13 @@ impl Lifecycle {
         reload.flat_map(|reload| reload.changed.iter().map(String::as_str))
     }
 
+    /// Returns whether a changed file has not been reloaded. Without a reload, a service file stays so until a restart.
+    pub fn has_unloaded_files(&self) -> bool {
+        self.delivered
+            .as_ref()
+            .is_some_and(|files| !self.loaded.changed_for(Hook::Reconfigure, files).is_empty())
+    }
+
     /// Returns the latest time at which a start or a reload that has begun is expected to read the files.
     pub fn reads_files_until(&self) -> Option<Duration> {
         let jobs = self.jobs.iter().filter_map(|(job, running)| match job {

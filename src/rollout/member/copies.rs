@@ -3,20 +3,22 @@
 use std::time::Duration;
 
 use super::{Attempt, ContainerHistory, Member, Readiness};
-use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Scope, Stage};
+use crate::{
+    AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Evidence, Scope, Stage,
+};
 
 /// The revisions that have worked on this member.
 #[derive(Debug)]
 pub struct Copies {
     own: OwnCopy,
-    /// A signaled revision whose rollout is finished. The running program returns to it instead of the own copy.
-    signaled: Option<ConfigMapRevision>,
+    /// An unconfirmed revision whose rollout is finished. The running program returns to it instead of the own copy.
+    unconfirmed: Option<ConfigMapRevision>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum OwnCopy {
-    /// The member has never worked. When it does, the last revision that was applied becomes its copy.
-    Missing { applied: Option<ConfigMapRevision> },
+    /// The member has never worked. When it does, the last revision that it trusted becomes its copy.
+    Missing { trusted: Option<ConfigMapRevision> },
     /// This container has not been healthy with a stable revision.
     Provisional(ConfigMapRevision),
     /// This container has been healthy, and has observed the revision as stable. A forged failure cannot replace it.
@@ -27,8 +29,8 @@ impl Copies {
     /// Starts with the own copy of the previous container.
     pub fn new(cached: Option<ConfigMapRevision>) -> Copies {
         Copies {
-            own: cached.map_or(OwnCopy::Missing { applied: None }, OwnCopy::Provisional),
-            signaled: None,
+            own: cached.map_or(OwnCopy::Missing { trusted: None }, OwnCopy::Provisional),
+            unconfirmed: None,
         }
     }
 
@@ -43,17 +45,17 @@ impl Copies {
 impl Member {
     /// Returns the revision that replaces a failed revision.
     pub(super) fn fallback(&self, failed: ConfigMapRevisionId) -> Option<&ConfigMapRevision> {
-        match (&self.copies.signaled, &self.copies.own) {
-            (Some(signaled), _) if signaled.id() != failed => Some(signaled),
+        match (&self.copies.unconfirmed, &self.copies.own) {
+            (Some(unconfirmed), _) if unconfirmed.id() != failed => Some(unconfirmed),
             (_, OwnCopy::Stable(own)) => Some(own),
             (_, OwnCopy::Provisional(own)) if own.id() != failed => Some(own),
             _ => self.client.stored()?.as_ref().ok(),
         }
     }
 
-    /// Returns whether the revision is the own copy or the signaled copy.
+    /// Returns whether the revision is the own copy or the unconfirmed copy.
     pub(super) fn has_copy_of(&self, revision: ConfigMapRevisionId) -> bool {
-        let mut copies = self.own_copy().into_iter().chain(&self.copies.signaled);
+        let mut copies = self.own_copy().into_iter().chain(&self.copies.unconfirmed);
         copies.any(|copy| copy.id() == revision)
     }
 
@@ -78,7 +80,7 @@ impl Member {
             Scope::Alone { .. } => self.progress() == Some(&AttemptProgress::Verified),
         };
         if is_stable {
-            self.copies.signaled = None;
+            self.copies.unconfirmed = None;
             self.copies.own = match self.history {
                 ContainerHistory::New => OwnCopy::Provisional(attempted),
                 _ => OwnCopy::Stable(attempted),
@@ -91,33 +93,36 @@ impl Member {
             .is_some_and(|it| it.stage == Stage::Unconfirmed && it.target == revision);
         let works =
             |attempt: &Attempt| attempt.has_worked() && attempt.readiness != Readiness::Failing;
-        // The program may have ignored the signaled copy. Any error suggests that, except bad health after it worked.
+        // The program may have ignored the unconfirmed copy. Any error suggests that, except bad health after it worked.
         let is_doubtful = match self.symptom(now) {
             Some((Cause::Health, _)) => !self.state.attempt().is_some_and(Attempt::has_worked),
             symptom => symptom.is_some(),
         };
         if is_unconfirmed && self.state.attempt().is_some_and(works) {
-            self.copies.signaled = Some(attempted.clone());
+            self.copies.unconfirmed = Some(attempted.clone());
         } else if is_doubtful {
-            self.copies.signaled.take_if(|it| *it == attempted);
+            self.copies.unconfirmed.take_if(|it| *it == attempted);
         }
 
         // A member that is alone also trusts an unconfirmed reload, so it waits for the result.
         let (is_trusted, is_decided) = match self.config.scope {
-            Scope::Group => (false, true),
+            Scope::Group => (
+                self.evidence(revision).is_some_and(Evidence::is_enough),
+                true,
+            ),
             Scope::Alone { .. } => (
-                self.ready_since().is_some(),
+                self.ready_since().is_some() || self.local.applied == Some(revision),
                 self.progress()
                     .is_some_and(|it| *it != AttemptProgress::Pending),
             ),
         };
         let works = is_decided && !self.is_down();
-        if let OwnCopy::Missing { applied } = &mut self.copies.own {
-            if is_trusted || self.local.applied == Some(revision) {
-                *applied = Some(attempted.clone());
+        if let OwnCopy::Missing { trusted } = &mut self.copies.own {
+            if is_trusted {
+                *trusted = Some(attempted.clone());
             }
             if works {
-                self.copies.own = OwnCopy::Provisional(applied.take().unwrap_or(attempted));
+                self.copies.own = OwnCopy::Provisional(trusted.take().unwrap_or(attempted));
             }
         }
     }

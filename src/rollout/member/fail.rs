@@ -17,6 +17,11 @@ const MAX_REASON_CHARS: usize = 400;
 const UNREADY: &str =
     "the Pod did not stay Ready; see its Events for the probe or the container that failed";
 
+/// Returns the part of a reason that the state stores.
+pub(super) fn shorten(reason: &str) -> String {
+    reason.chars().take(MAX_REASON_CHARS).collect()
+}
+
 impl Member {
     /// Fails a revision if the evidence is sufficient. No other function does. Returns whether the member must leave
     /// the attempted revision immediately.
@@ -87,7 +92,7 @@ impl Member {
     fn own_failure(&self, cause: Cause, reason: &str) -> Failure {
         Failure {
             pod: self.config.name.clone(),
-            reason: reason.chars().take(MAX_REASON_CHARS).collect(),
+            reason: shorten(reason),
             cause,
         }
     }

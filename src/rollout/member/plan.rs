@@ -5,8 +5,9 @@ use std::time::Duration;
 use super::{Attempt, Baseline, CHECK_DELAY, ContainerHistory, Member, RELEASE_DELAY};
 use crate::client::StateWrite;
 use crate::{
-    Canary, Cause, ConfigMapRevision, ConfigMapRevisionId, Event, Group, MAX_MEMBERS,
-    MAX_STORED_BYTES, Outcome, RolloutState, Row, SecretProgress, Slot, StableTemplate, Stage,
+    Canary, Cause, ConfigMapRevision, ConfigMapRevisionId, Event, Evidence, Group, Load,
+    MAX_MEMBERS, MAX_STORED_BYTES, Outcome, RolloutState, Row, SecretProgress, Slot,
+    StableTemplate, Stage,
 };
 
 impl Member {
@@ -76,14 +77,18 @@ impl Member {
             workload: None,
             template: None,
             config_maps: self.config.config_maps.clone(),
+            secrets: Vec::new(),
             stable,
             stable_template: None,
+            stable_context: None,
+            previous: None,
             stored_size: None,
             target: stable,
             stage: Stage::Proven,
             canary: None,
             is_release: false,
             secret_floor: None,
+            rejection: None,
             rows: [].into(),
         })
     }
@@ -95,6 +100,7 @@ impl Member {
         if group.can_fail(*revision) {
             events.push(Event::Failed(group.target, failure.clone()));
             group.stage = Stage::Failed(failure.clone());
+            group.previous.take_if(|(previous, _)| previous == revision);
         }
     }
 
@@ -112,11 +118,15 @@ impl Member {
             has_begun |= group.propose(latest);
         }
         self.record_release(group, now);
+        self.skip_canary(group, now);
         self.report_result(group, now);
         self.update_row(group, now);
         self.update_floor(group);
+        self.record_rejection(group);
+        self.record_secret_names(group);
         self.complete(group, now);
         self.record_stable_template(group);
+        self.record_stable_context(group);
         if group.stage == Stage::Unconfirmed && !was_unconfirmed {
             events.push(Event::Unconfirmed(group.target));
         }
@@ -192,6 +202,26 @@ impl Member {
         group.is_release &= previous.is_some_and(|it| it.hash == hash);
     }
 
+    /// Records the members' Pod template and Secrets if the stable revision works with them.
+    fn record_stable_context(&self, group: &mut Group) {
+        let works = self.attempted() == Some(group.stable)
+            && self.ready_since().is_some()
+            && matches!(self.local.load, Load::Loaded | Load::Signaled);
+        if works && let Some(context) = group.context() {
+            group.stable_context = Some(context);
+        }
+    }
+
+    /// Lets all members take a revert. The delay of an edit also lets them report a Secret of the same release.
+    fn skip_canary(&self, group: &mut Group, now: Duration) {
+        let is_due = self.latest() == Some(group.target)
+            && self.is_edit_due(now)
+            && !self.is_workload_updating();
+        if group.stage == Stage::Canary && is_due && group.is_revert() {
+            (group.stage, group.canary) = (Stage::Proven, None);
+        }
+    }
+
     /// Records that the target works on this member.
     fn report_result(&self, group: &mut Group, now: Duration) {
         let Some(attempt) = self.state.attempt() else {
@@ -257,10 +287,18 @@ impl Member {
         } else {
             Outcome::Signaled
         };
+        let evidence = match outcome {
+            Outcome::Applied | Outcome::Signaled => self.evidence(revision),
+            Outcome::Pending | Outcome::Broken => None,
+        };
         let row = Row {
             revision,
             slot,
             outcome,
+            evidence,
+            secrets: self.local.secrets_id,
+            load: self.load(outcome, old),
+            role: self.role(),
             is_fallback,
             exit_fails: !is_fallback && is_witness && !self.may_be_crash_looping(),
             template: self.template,
@@ -481,7 +519,7 @@ impl Member {
             && self.attempted() == Some(common)
             && self.ready_since().is_some()
             && group.rows.values().all(|row| row.is_fallback)
-            && group.has_outcome(common, Outcome::Applied)
+            && group.has_evidence(common)
         {
             // The Pods were replaced, and the old stable revision may not work with their template.
             let was_complete = group.target == group.stable;
@@ -508,14 +546,14 @@ impl Member {
         if !has_ended {
             return;
         }
-        let is_applied = self.local.applied == Some(group.target) && self.has_passed_window(now);
-        let mut rows = group.rows.iter();
-        let may_be_applied =
-            rows.any(|(id, row)| row.outcome == Outcome::Applied && self.roster.is_available(*id));
-        if is_applied || group.target == group.stable {
+        // The member that has the evidence must also have passed the window.
+        let evidence = group.evidence(group.target, |id| self.roster.is_available(id));
+        let is_enough = evidence.is_some_and(Evidence::is_enough);
+        let is_verified = evidence == self.evidence(group.target) && self.has_passed_window(now);
+        if (is_enough && is_verified) || group.target == group.stable {
             group.set_stable(group.target);
             group.begin();
-        } else if !may_be_applied {
+        } else if !is_enough {
             group.mark_as_fallback(group.target);
             group.stage = Stage::Unconfirmed;
         }

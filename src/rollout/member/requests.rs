@@ -46,8 +46,15 @@ impl Member {
         if row.is_some_and(|row| row.slot.is_some() || self.is_only_member_with(row)) {
             return Urgency::After(Duration::ZERO);
         }
+        // Neither the evidence nor the role determines a member's next step.
+        let progress = |row: &Row| Row {
+            evidence: None,
+            role: None,
+            ..*row
+        };
         let is_rival = |peer: &Peer| {
-            peer.is_available() && group.and_then(|group| group.rows.get(&peer.id)) == row
+            let theirs = group.and_then(|group| group.rows.get(&peer.id));
+            peer.is_available() && theirs.map(progress) == row.map(progress)
         };
         let mut delay = RANK_DELAY * self.rank(is_rival);
         let mut others = self.roster.peers().iter();

@@ -16,6 +16,10 @@ fn group() -> Group {
         revision,
         slot,
         outcome: Outcome::Applied,
+        evidence: Some(crate::Evidence::Tested),
+        secrets: crate::SecretsId::default(),
+        load: crate::Load::Loaded,
+        role: None,
         template_hash: None,
         is_fallback: revision == stable,
         exit_fails: revision == target,
@@ -28,6 +32,10 @@ fn group() -> Group {
         config_maps: vec!["web".into()],
         stable,
         stable_template: None,
+        stable_context: None,
+        previous: None,
+        secrets: Vec::new(),
+        rejection: None,
         secret_floor: None,
         stored_size: Some(10),
         target,
@@ -105,7 +113,7 @@ fn state_round_trips_and_rejects_invalid_input() {
         Err(StateError::Edited)
     );
     assert_eq!(parse(r#"{"version":3}"#), Ok(RolloutState::default()));
-    assert_eq!(parse(r#"{"version":5}"#), Err(StateError::Newer(5)));
+    assert_eq!(parse(r#"{"version":6}"#), Err(StateError::Newer(6)));
     for text in ["{", "[]", "{}", r#"{"version":"1"}"#] {
         assert!(matches!(parse(text), Err(StateError::Unreadable(_))));
     }
@@ -160,7 +168,7 @@ fn summary_names_blocking_pods() {
         terminating: false,
     });
     let waiting = |group: &Group| {
-        let summary = Summary::new(&RolloutState::new(Some(group.clone())), &peers, None);
+        let summary = Summary::new(&RolloutState::new(Some(group.clone())), &peers, None, None);
         summary.waiting.unwrap().to_string()
     };
     let mut group = group();

@@ -1,14 +1,15 @@
-//! Keeps changed Secrets and watched files from the program until the rollout admits them.
+//! Keeps changed Secrets and watched files from the program until the rollout admits them, and reports the result.
 
 use std::time::Duration;
 
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::status::Phase;
-use kubesup_rollout::SecretProgress;
+use kubesup_rollout::{Load, SecretProgress};
 
 use super::Configuration;
 use super::message::{Facts, Output};
-use super::verifier::UNCONFIRMED_RELOAD_DELAY;
+use super::verifier::{Report, UNCONFIRMED_RELOAD_DELAY};
+use crate::error::{LoadError, RevisionError};
 
 /// The progress of a change that the rollout has admitted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -34,6 +35,56 @@ impl Configuration {
         (progress, self.secret_changes)
     }
 
+    /// Returns the result with the latest Secrets, the watched files and the cluster state, and the error of a
+    /// rejection. `report` is the progress of the attempted ConfigMaps.
+    pub(crate) fn load(&self, report: Option<&Report>) -> (Load, Option<LoadError>) {
+        let (Some(latest), Some(loaded), Some(attempt), SecretProgress::Settled) = (
+            self.revisions.latest(),
+            &self.loaded,
+            self.revisions.attempt(),
+            self.secrets().0,
+        ) else {
+            return (Load::Pending, None);
+        };
+        if let Some(cause) = self.rejection(report) {
+            let parts = loaded.revision.changes(latest);
+            let secrets = parts.iter().filter(|part| part.is_secret());
+            let secrets = secrets
+                .map(|part| latest.inputs.sources.name(part))
+                .collect();
+            return (
+                Load::Rejected(attempt.config_maps.id()),
+                Some(LoadError { secrets, cause }),
+            );
+        }
+        let load = if loaded.revision.secrets != latest.secrets {
+            Load::Pending
+        } else if self.applied_secrets == Some(latest.secrets) {
+            Load::Loaded
+        } else {
+            Load::Signaled
+        };
+        (load, None)
+    }
+
+    /// Returns the error that keeps a change from the program, with the attempted ConfigMaps.
+    fn rejection(&self, report: Option<&Report>) -> Option<RevisionError> {
+        match report {
+            Some(Report::Error(
+                error @ (RevisionError::Rejected(_) | RevisionError::Reload(_)),
+            )) => Some(error.clone()),
+            // The attempted ConfigMaps may be the fix.
+            _ if !self.has_attempted_files() => None,
+            _ => {
+                let error = self
+                    .revisions
+                    .final_error(|_| true)
+                    .or(self.updater.error())?;
+                Some(RevisionError::Rejected(error.clone()))
+            }
+        }
+    }
+
     pub(super) fn admit_secrets(&mut self, facts: &Facts<'_>) {
         self.revisions.admit_secrets(facts.is_offline());
         self.intake.admit_watched(facts.now());
@@ -45,7 +96,7 @@ impl Configuration {
         let now = facts.now();
         // A rejected change ends here too, because it leaves nothing to do.
         let is_processed = self.updater.is_idle()
-            && !self.intake.is_pending()
+            && !self.intake.debounces_watched()
             && !self.awaits_restart
             && !self.revisions.has_new_candidate();
         if self.admission == Admission::Loading

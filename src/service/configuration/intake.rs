@@ -104,9 +104,9 @@ impl Intake {
         self.held.is_some()
     }
 
-    /// Returns whether a change waits for the end of the debounce period.
-    pub(super) fn is_pending(&self) -> bool {
-        self.debouncer.is_pending()
+    /// Returns whether admitted watched files wait for the end of the debounce period.
+    pub(super) fn debounces_watched(&self) -> bool {
+        self.state.as_ref().map(|state| &state.watched) != self.watched.as_ref()
     }
 
     /// Records that the files that the startup settings name have yet to be read.

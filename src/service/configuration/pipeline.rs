@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files};
+use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files, action};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::renderer::RenderedConfig;
+use kubesup_settings::Hook;
 use kubesup_state::ClusterState;
 
+use super::evidence::Edit;
 use super::message::{Conclusion, Facts, Output, RestartTurn};
 use super::revisions::{Candidate, Revision};
 use super::start_gate::{LeaderWait, StartGate};
@@ -67,6 +69,7 @@ impl Configuration {
             cluster_state,
             reads_leaders: None,
             reads_replicas: None,
+            is_checked: false,
             since: now,
         };
         self.updater.render(update, request, &mut self.outputs);
@@ -357,11 +360,13 @@ impl Configuration {
             previous.and_then(DiskUpdate::leader) != Some(leader)
                 && (leader.is_self || self.updater.files() != files)
         });
+        self.track_evidence(&update, &rendered);
         if self.restarts_window(&update.revision) {
             self.verifier.begin();
         }
         if let Some(candidate) = &update.candidate {
             self.revisions.accept(candidate, update.revision.clone());
+            self.verifier.forget_reloads();
         }
         self.current.set_drifted(report.drifted);
         let rendered = Arc::unwrap_or_clone(rendered);
@@ -398,6 +403,27 @@ impl Configuration {
             DeliveryKind::Change
         };
         self.deliver(update, kind, is_installed);
+    }
+
+    /// Records the steps that a written update has passed or does not need, before it replaces the previous update.
+    fn track_evidence(&mut self, update: &DiskUpdate, rendered: &RenderedConfig) {
+        let to = update.revision.config_maps.id();
+        if let (Some(written), Some(current)) = (self.written(), self.current.config())
+            && written.config_maps.id() != to
+        {
+            let (before, after) = (self.updater.files(), &rendered.tracked);
+            let edit = Edit {
+                from: written.config_maps.id(),
+                to,
+                changes_start: action::changes_start(&before, after)
+                    || current.environment != rendered.environment,
+                changes_install: action::changes_install(&before, after),
+            };
+            self.passed.carry_over(edit, self.revisions.stable());
+        }
+        if update.is_checked {
+            self.passed.checked = Some(to);
+        }
     }
 
     /// Returns whether writing this revision begins a new stability window.
@@ -456,6 +482,12 @@ impl Configuration {
             let overridden = startup_log::overridden_hooks(&config.settings, &config.package);
             let lines = overridden.into_iter().map(LogRecord::info);
             self.outputs.extend(lines.map(Output::Log));
+        }
+        if self.loaded.is_none()
+            && !is_installed
+            && !self.updater.files().contains_key(Hook::Install.path())
+        {
+            self.passed.installed = Some(update.revision.config_maps.id());
         }
         let delivery = Delivery {
             kind,

@@ -16,13 +16,21 @@ use crate::error::RevisionError;
 impl Configuration {
     /// Reports a lifecycle command to the verifier.
     pub(super) fn on_command(&mut self, command: &Command, facts: &Facts<'_>) {
+        let delivered = self
+            .delivered
+            .as_ref()
+            .map(|it| it.revision.config_maps.id());
         match command {
             Command::Restore => {
+                self.passed.started = delivered;
                 self.current.set_drifted(Vec::new());
                 self.verifier.begin_loading();
             }
             Command::Start {
-                job: Hook::Install | Hook::Reconfigure | Hook::FileUpdated,
+                job: Hook::Install, ..
+            } => self.passed.installed = delivered,
+            Command::Start {
+                job: Hook::Reconfigure | Hook::FileUpdated,
                 ..
             } => self.verifier.begin_loading(),
             // Without a health check, only the probe can show that the new process works.
@@ -72,8 +80,11 @@ impl Configuration {
             status.phase == Phase::Running && status.pid.is_some() && facts.program.has_loaded();
         if has_loaded && let Some(delivered) = &self.delivered {
             self.loaded = Some(delivered.clone().with_since(self.loaded.as_ref(), wall));
-            if !status.signaled {
-                self.applied = Some(delivered.revision.clone());
+            if !status.signaled && !facts.program.has_unloaded_files() {
+                self.passed.applied = Some(delivered.revision.config_maps.id());
+            }
+            if !status.signaled || facts.program.watches_files() {
+                self.applied_secrets = Some(delivered.revision.secrets);
             }
         }
         if self.may_verify(facts) {

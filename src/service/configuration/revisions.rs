@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use deletion_delay::DeletionDelay;
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::{AttemptSpec, Edits, Grant};
+use kubesup_rollout::{AttemptSpec, ConfigMapRevisionId, Edits, Grant};
 use kubesup_state::{Inputs, Part, Parts};
 pub(crate) use revision::Revision;
 
@@ -54,6 +54,8 @@ fn has_config_maps(parts: &Parts) -> bool {
 #[derive(Debug)]
 struct Unwritten {
     candidate: Candidate,
+    /// The ConfigMaps with which the candidate was validated.
+    config_maps: ConfigMapRevisionId,
     /// `None` if the candidate is held or its validation was interrupted.
     error: Option<UpdateError>,
     /// `None` if only a change can make the candidate valid.
@@ -137,6 +139,11 @@ impl Revisions {
     pub(crate) fn is_attempted(&self, revision: &Revision) -> bool {
         self.attempt()
             .is_some_and(|it| it.config_maps == revision.config_maps)
+    }
+
+    /// Returns the group's stable revision.
+    pub(crate) fn stable(&self) -> Option<ConfigMapRevisionId> {
+        self.grant.as_ref()?.stable
     }
 
     /// Returns whether the rollout needs the program to be checked often.
@@ -299,12 +306,21 @@ impl Revisions {
         }
     }
 
-    /// Returns why the ConfigMaps are not accepted, if they were rejected on their own.
+    /// Returns why the ConfigMaps are not accepted, if they were rejected both alone and with the other changes.
     pub(crate) fn config_map_error(&self) -> Option<&UpdateError> {
-        let group = self.changes_by_source().into_iter().find(has_config_maps)?;
-        let mut current = self.unwritten.iter().filter(|it| !it.is_outdated);
-        let entry = current.find(|it| it.candidate.parts == group)?;
-        entry.error.as_ref()
+        self.final_error(has_config_maps)
+    }
+
+    /// Returns the error of all changes together, if each matching combination was rejected with the granted
+    /// ConfigMaps. Sources can depend on each other, as a template does on the keys of a Secret.
+    pub(crate) fn final_error(&self, matches: impl Fn(&Parts) -> bool) -> Option<&UpdateError> {
+        let granted = self.granted.as_ref()?.config_maps.id();
+        let mut last = None;
+        for (_, entry) in self.plan().into_iter().filter(|(parts, _)| matches(parts)) {
+            let entry = entry.filter(|it| it.config_maps == granted)?;
+            last = Some(entry.error.as_ref()?);
+        }
+        last
     }
 
     /// Returns the changes, grouped by source. Secrets come first.
@@ -439,6 +455,7 @@ impl Revisions {
         if self.is_pending(&candidate) {
             self.unwritten.push(Unwritten {
                 is_outdated: !is_granted,
+                config_maps: revision.config_maps.id(),
                 is_blocked: retry_at.is_none() && error.is_none(),
                 candidate,
                 error,

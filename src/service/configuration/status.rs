@@ -6,7 +6,7 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
-use kubesup_rollout::ConfigMapRevisionId;
+use kubesup_rollout::{ConfigMapRevisionId, Evidence};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings};
 use kubesup_state::pod::probes::ProbeTiming;
@@ -154,6 +154,11 @@ impl Configuration {
             latest: self.intake.latest().cloned(),
             written: self.updater.written().map(|update| update.info.clone()),
             loaded: self.loaded.as_ref().map(|update| update.info.clone()),
+            is_only_written: self.revisions.in_group()
+                && self
+                    .loaded
+                    .as_ref()
+                    .is_some_and(|it| self.passed.applied != Some(it.revision.config_maps.id())),
             stable: self.verified_copy.clone(),
             is_rejected: self.revisions.errors().next().is_some()
                 || (self.written().is_none() && self.updater.error().is_some()),
@@ -306,8 +311,14 @@ impl Configuration {
 
     /// Returns the attempted ConfigMaps if the program started with them or confirmed their reload.
     pub(crate) fn applied(&self) -> Option<ConfigMapRevisionId> {
-        let is_applied = self.revisions.is_attempted(self.applied.as_ref()?);
-        is_applied.then_some(self.revisions.attempt()?.config_maps.id())
+        let attempted = self.revisions.attempt()?.config_maps.id();
+        self.passed.applied.filter(|applied| *applied == attempted)
+    }
+
+    /// Returns the attempted ConfigMaps, and the evidence that a new Pod can start with them.
+    pub(crate) fn evidence(&self) -> Option<(ConfigMapRevisionId, Evidence)> {
+        let attempted = self.revisions.attempt()?.config_maps.id();
+        Some((attempted, self.passed.evidence(attempted)))
     }
 
     /// Returns the cluster state on disk, and the own copy if it differs, once the program has been healthy.

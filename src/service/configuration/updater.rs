@@ -61,6 +61,8 @@ pub(crate) struct DiskUpdate {
     pub(crate) reads_leaders: Option<bool>,
     /// Whether the package needs the replica count, once rendered.
     pub(crate) reads_replicas: Option<bool>,
+    /// Whether the files have passed the check.
+    pub(crate) is_checked: bool,
     /// When the update began, relative to the start of kubesup.
     pub(crate) since: Duration,
 }
@@ -374,7 +376,7 @@ impl DiskUpdater {
         let Work::Checking(_, _, Some(since)) = self.work else {
             return None;
         };
-        let (update, write, _) = self.take_check()?;
+        let (mut update, write, _) = self.take_check()?;
         let error = match ended {
             Ok(event) => {
                 check_hook::error(&write, &event, has_timed_out, secrets).map(UpdateError::Check)
@@ -382,6 +384,7 @@ impl DiskUpdater {
             Err(errors) => Some(UpdateError::Disk(errors)),
         };
         if error.is_none() {
+            update.is_checked = true;
             self.check_duration = Some(now.saturating_sub(since));
         }
         Some((update, write, error))

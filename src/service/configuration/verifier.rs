@@ -224,6 +224,13 @@ impl Verifier {
         self.has_begun_loading = true;
     }
 
+    /// Forgets the reloads of the previous files, unless they may yet fail the attempt.
+    pub(crate) fn forget_reloads(&mut self) {
+        if !self.awaits_health() {
+            (self.has_begun_loading, self.reload_failures) = (false, None);
+        }
+    }
+
     /// Records a failed reload.
     pub(crate) fn reload_failed(&mut self, error: &ReloadError) {
         if !self.has_begun_loading {

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use kubesup_election::LeadershipEndReason::{Failed, Stuck, Unhealthy};
+use kubesup_lifecycle::Lifecycle;
+use kubesup_rollout::Role;
+
 use super::Leadership;
 
 /// The progress of the program's promotion.
@@ -27,6 +31,24 @@ impl Leadership {
         let is_progressing =
             self.promoted_at().is_some() || (progress.accepted == held && !progress.fails);
         self.stuck = held.filter(|_| !is_progressing);
+    }
+
+    /// Returns whether the program is promoted, and has passed a health check since.
+    pub(super) fn has_passed_as_leader(&self, program: &Lifecycle) -> bool {
+        self.promoted_at()
+            .is_some_and(|at| program.has_passed_check_since(at))
+    }
+
+    /// Returns the role that the rollout reports, or `None` without an election.
+    pub fn rollout_role(&self, program: &Lifecycle) -> Option<Role> {
+        let has_failed = matches!(self.elector()?.ended, Some((_, Failed | Stuck | Unhealthy)));
+        Some(if self.has_passed_as_leader(program) {
+            Role::Leader
+        } else if has_failed && self.leader_term().is_none() {
+            Role::FailedLeader
+        } else {
+            Role::Follower
+        })
     }
 
     /// Returns when the program was promoted, if it is the leader now.

@@ -10,8 +10,8 @@ use std::time::Duration;
 use kubesup_rollout::MaxUnavailable::Count;
 
 use crate::world::Edit::{
-    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, StartOnly, Typo, Unhealthy,
-    Unready,
+    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, ReloadOnly, SlowlyHarmful, StartOnly, Typo,
+    Unhealthy, Unready,
 };
 use crate::world::{
     Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, ProbeTarget, Reload,
@@ -32,6 +32,7 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         budget: Count(rng.choice([1, 1, 2]).unwrap()),
         reload: rng.choice(reloads).unwrap(),
         has_package,
+        has_check: true,
         has_health_check: true,
         exits_with_program: false,
         strategy: rng.choice(strategies).unwrap(),
@@ -92,10 +93,25 @@ fn setup_of(seed: u64, rng: &mut fastrand::Rng) -> Setup {
     }
 }
 
+/// Removes the check from some groups, and gives some a reload hook that always succeeds.
+fn weaken_evidence(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
+    if setup.has_canary {
+        setup.has_check = rng.u8(..3) != 0;
+        if setup.reload == Reload::Confirming && rng.u8(..3) == 0 {
+            setup.reload = Reload::Blind;
+        }
+    }
+    setup
+}
+
 fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
+    let setup = world.setup;
+    // Without the canary, a reload is enough evidence. A demotion can restart the program with any edit.
+    let tests_starts = setup.has_canary && !setup.has_leader;
     let bad = [
         SlowlyHarmful,
-        Rejected,
+        if tests_starts { ReloadOnly } else { Typo },
+        if setup.has_check { Rejected } else { Typo },
         Typo,
         Unhealthy,
         Unready,
@@ -175,7 +191,7 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
 /// Runs the schedule of a seed, which has up to seven changes. Returns the world and the number of changes.
 fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
     let mut rng = fastrand::Rng::with_seed(seed);
-    let mut world = World::warm(setup_of(seed, &mut rng));
+    let mut world = World::warm(weaken_evidence(setup_of(seed, &mut rng), &mut rng));
     if has_timeline {
         world.log.enable();
     }
@@ -190,6 +206,7 @@ fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
         world.advance(Duration::from_millis(rng.u64(..longest)), |_| false);
     }
     world.finish();
+    world.check_new_pod();
     (world, changes)
 }
 

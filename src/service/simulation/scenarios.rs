@@ -1,9 +1,11 @@
 //! Runs fixed schedules with the default timeouts.
 
 mod charts;
+mod evidence;
 mod faults;
 mod groups;
 mod regressions;
+mod reverts;
 mod rules;
 
 use kubesup_rollout::RolloutPhase::{Complete, Failed};

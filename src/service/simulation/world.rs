@@ -36,7 +36,9 @@ use self::program::{NAMES, Template};
 use crate::secs;
 use kubesup_lifecycle::Event;
 use kubesup_render::renderer::Renderer;
-use kubesup_rollout::{Group, MaxUnavailable, Patch, Peer, RolloutPhase, RolloutState, Summary};
+use kubesup_rollout::{
+    Group, MaxUnavailable, Patch, Peer, RolloutPhase, RolloutState, Summary, Verdict,
+};
 use kubesup_service::{Input, Signal};
 
 /// The fixed properties of a world.
@@ -51,6 +53,8 @@ pub struct Setup {
     pub reload: Reload,
     /// Whether the image has templates and hooks. Otherwise, the Pod sets `files` and `check`.
     pub has_package: bool,
+    /// Whether the Pod has the `check` hook or setting.
+    pub has_check: bool,
     /// Whether a Pod without a package sets `health-check`. Otherwise, only the readiness probe detects harm.
     pub has_health_check: bool,
     /// Whether `on-exit` is `exit`.
@@ -82,6 +86,15 @@ impl Setup {
         (self.window * 2).saturating_sub(secs(5))
     }
 
+    /// Returns whether an edit can become stable without a new start of the program.
+    fn has_evidence(self) -> bool {
+        match self.reload {
+            Reload::Restart => true,
+            Reload::Signal => false,
+            Reload::Confirming | Reload::Blind => self.has_check,
+        }
+    }
+
     /// Returns the time after which a revision that works must be stable.
     pub fn long(self) -> Duration {
         self.window * 2 + secs(10 + self.min_ready_seconds)
@@ -93,6 +106,7 @@ pub const SETUP: Setup = Setup {
     budget: MaxUnavailable::Percent(25),
     reload: Reload::Confirming,
     has_package: true,
+    has_check: true,
     has_health_check: true,
     exits_with_program: false,
     strategy: Strategy::Surge,
@@ -275,19 +289,24 @@ impl World {
 
     pub fn summary(&self) -> Summary {
         let workload = self.spec.is_readable.then(|| self.workload());
-        Summary::new(&self.state, &self.peers(), workload.as_ref())
+        let secrets = objects::secrets_id(self.setup, self.secret());
+        Summary::new(&self.state, &self.peers(), workload.as_ref(), Some(secrets))
     }
 
-    /// Returns the outcome that `kubesup rollout status --wait` sees.
-    pub fn gate(&self) -> RolloutPhase {
+    /// Returns the result of `kubesup rollout status --wait`.
+    pub fn verdict(&self) -> Verdict {
         let live = self.latest().config_maps(self.spec.template.name);
-        self.summary().phase_of(live.id())
+        self.summary().verdict(live.id())
+    }
+
+    /// Returns the phase of that result.
+    pub fn gate(&self) -> RolloutPhase {
+        self.verdict().phase()
     }
 
     /// Returns whether `kubesup rollout status --wait` fails because of an undo.
     pub fn is_held(&self) -> bool {
-        let live = self.latest().config_maps(self.spec.template.name);
-        self.summary().is_held(live.id())
+        self.verdict() == Verdict::Held
     }
 
     /// Returns whether the Pod's program can serve requests now.

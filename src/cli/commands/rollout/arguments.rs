@@ -45,10 +45,10 @@ Examples:
 
 const STATUS: &str = "\
 Exit status: 1 if the rollout failed or a timeout expired, 2 if the rollout state cannot be read or
-edits cannot reach a Pod, otherwise 0. With --wait, 3 means that a program has not confirmed its
-reload. 0 then means that the current content of the ConfigMaps is stable, no rolling update is in
-progress, and the desired number of Pods is available and has applied that content. A workload
-without replicas also gives 0.
+edits cannot reach a Pod, otherwise 0. With --wait, 3 means that the rollout is unconfirmed. 0 then means that no rolling update is
+in progress, and the desired number of Pods is available and has loaded the current ConfigMaps
+and Secrets. No Pod has rejected a change, and a group that elects a leader has one.
+A workload without replicas also gives 0.
 
 Examples:
   # Show the revision of each Pod of the Deployment web in the namespace shop
@@ -83,7 +83,7 @@ pub(in crate::commands) enum RolloutCommand {
         /// Output format
         #[arg(short, long, value_name = "FORMAT", default_value = "table")]
         output: Output,
-        /// Print the progress until the current content of the ConfigMaps is stable or has failed
+        /// Print the progress until the current ConfigMaps and Secrets are loaded or have failed
         #[arg(short, long, conflicts_with = "output")]
         wait: bool,
         /// Maximum time for --wait [default: no timeout]

@@ -1,18 +1,38 @@
-//! Describes a failed edit: the outcome, the program's own error, and what the Pods run now.
+//! Describes a failed change: the outcome, the program's own error, and what the Pods run now.
 
-use kubesup_rollout::{Cause, Group, RolloutPhase};
+use kubesup_rollout::{Cause, Group, Verdict};
 use kubesup_settings::printable;
 
 use super::report::Report;
 
-/// Returns the escaped lines of the failure message, or `None` unless the latest revision has failed.
+/// Returns the escaped lines of the failure message, or `None` unless the rollout has failed.
 pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
-    if report.phase() != RolloutPhase::Failed {
-        return None;
-    }
+    let error = &report.details.program_error;
+    let lines = match report.verdict() {
+        Verdict::Failed => failed_edit(report)?,
+        Verdict::Rejected { pod, reason } => {
+            let mut lines = cause_lines(&format!("A change failed on {pod}"), &reason, error, &pod);
+            lines.push("kubesup does not roll back this change, so new Pods may not start until you fix it.".to_owned());
+            lines
+        }
+        Verdict::NoLeader(pods) => {
+            let reason = format!("the promotion failed on {}", pods.join(", "));
+            let mut lines = cause_lines("The group has no leader", &reason, error, pods.first()?);
+            lines.push(
+                "The members keep trying. Fix or revert the leader's configuration.".to_owned(),
+            );
+            lines
+        }
+        _ => return None,
+    };
+    let escape = |line: &String| printable::line(line).into_owned();
+    Some(lines.iter().map(escape).collect())
+}
+
+fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let group = report.summary.group.as_ref()?;
     let failure = group.failure()?;
-    let (pod, reason) = (&failure.pod, failure.reason.trim_end_matches('.'));
+    let pod = &failure.pod;
     let members = &report.summary.members;
     let rows = || members.iter().filter_map(|member| member.row);
     let is_returning = rows().any(|row| row.revision == group.target || row.slot.is_some());
@@ -22,10 +42,8 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
         "was rolled back"
     };
     let edited = edited(report, group);
-    let mut lines = vec![format!(
-        "The edit to {edited} failed on {pod} and {outcome}: {reason}."
-    )];
-    lines.extend(error_lines(&report.details.program_error, pod));
+    let lead = format!("The edit to {edited} failed on {pod} and {outcome}");
+    let mut lines = cause_lines(&lead, &failure.reason, &report.details.program_error, pod);
     let returned = rows().filter(|row| row.revision != group.target && row.slot.is_none());
     let running = match (returned.count(), members.len()) {
         (_, 0) => "No Pod is left to run".to_owned(),
@@ -56,18 +74,25 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
         "If the cause was temporary, run kubesup rollout retry{workload} to try revision {} again.",
         group.target
     ));
-    let escape = |line: &String| printable::line(line).into_owned();
-    Some(lines.iter().map(escape).collect())
+    Some(lines)
 }
 
-/// Returns the indented lines of the program's error, or a reference to the Pod's log.
-fn error_lines(error: &[String], pod: &str) -> Vec<String> {
+/// Returns the outcome with its reason, and then the indented lines of the Pod's error that the reason does not have.
+fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<String> {
+    let mut lines = vec![format!("{outcome}: {}.", reason.trim_end_matches('.'))];
     if error.is_empty() {
-        return vec![format!(
+        lines.push(format!(
             "  To see the program's own error, run kubectl logs {pod}."
-        )];
+        ));
     }
-    error.iter().map(|line| format!("  {line}")).collect()
+    for line in error.iter().filter(|line| !reason.contains(line.as_str())) {
+        // The Pod's message continues with the private text that the rollout state omits.
+        let rest = line
+            .strip_prefix(reason)
+            .map(|rest| rest.trim_start_matches([':', ';', ' ']));
+        lines.push(format!("  {}", rest.unwrap_or(line)));
+    }
+    lines
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.

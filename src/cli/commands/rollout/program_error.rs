@@ -1,4 +1,4 @@
-//! Finds the program's own error in the history of the Pod on which an edit failed.
+//! Finds the program's own error in the history of the Pod on which a change failed.
 
 use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_service::history::{Change, ChangeAction, ChangeResult, HookRun};
@@ -42,6 +42,16 @@ pub(super) fn program_error(
     let first = results.find(|result| !result.errors.is_empty());
     let explanation = first.map(|result| explanation(result, reason));
     output.or(explanation.map(last_lines)).unwrap_or_default()
+}
+
+/// Returns the most recent error in a Pod's history, for a failure that belongs to no edit of the ConfigMaps.
+pub(super) fn latest_error(history: &str) -> Vec<String> {
+    let history = parse_history(history).unwrap_or_default();
+    let mut errors = history.iter().map(|(change, _)| {
+        last_output(std::iter::once(change))
+            .unwrap_or_else(|| last_lines(explanation(&change.result, "")))
+    });
+    errors.find(|lines| !lines.is_empty()).unwrap_or_default()
 }
 
 /// Returns the end of the last output with which the program or a hook failed. `changes` starts with the oldest entry.

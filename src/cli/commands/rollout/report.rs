@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kubesup_cluster::workload::WorkloadObject;
 use kubesup_rollout::{
-    ConfigMapRevision, Group, MemberSummary, Outcome, Problem, RolloutError, RolloutPhase, Slot,
-    Stage, Summary, Update, Wait,
+    ConfigMapRevision, Evidence, Group, MemberSummary, Problem, RolloutError, RolloutPhase, Slot,
+    Stage, Summary, Verdict, Wait,
 };
 use kubesup_settings::printable;
 use serde_json::{Value, json};
@@ -56,22 +56,13 @@ const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or 
                            not wait for a rolling update; if there is one, apply the output of kubesup rbac";
 
 impl Report {
-    /// Returns the phase of the latest revision.
-    pub(super) fn phase(&self) -> RolloutPhase {
-        match self.summary.phase_of(self.latest.id()) {
-            RolloutPhase::Progressing if self.is_scaled_to_zero() => RolloutPhase::Complete,
-            phase => phase,
-        }
+    /// Returns the result for the current ConfigMaps and Secrets.
+    pub(super) fn verdict(&self) -> Verdict {
+        self.summary.verdict(self.latest.id())
     }
 
-    /// Returns whether the workload wants no Pods, so that there is nothing to wait for.
-    fn is_scaled_to_zero(&self) -> bool {
-        // The desired number of a DaemonSet is unknown until its controller has observed it.
-        self.owner
-            .object()
-            .is_some_and(|WorkloadObject { workload, .. }| {
-                workload.replicas == 0 && workload.update != Some(Update::Progressing)
-            })
+    pub(super) fn phase(&self) -> RolloutPhase {
+        self.verdict().phase()
     }
 
     /// Returns the progress deadline that the Deployment has exceeded, and the message about it.
@@ -91,7 +82,7 @@ impl Report {
         let warnings = warnings.map(|warning| format!("warning: {warning}"));
         let unready = self.details.unready.as_ref();
         // Otherwise, the failure message has the output.
-        let output = unready.filter(|pod| pod.update_timeout.is_none());
+        let output = unready.filter(|pod| pod.blocks.is_none());
         warnings
             .chain(unready.map(UnreadyPod::line))
             .chain(output.into_iter().flat_map(UnreadyPod::output))
@@ -130,16 +121,66 @@ impl Report {
 
     /// Returns one line with the result of the latest revision, or with the next step.
     fn progress(&self) -> String {
-        if self.is_scaled_to_zero() && self.phase() == RolloutPhase::Complete {
-            return "the workload has no replicas, so no Pod can test an edit".to_owned();
-        }
+        let latest = self.latest.id();
+        let line = match self.verdict() {
+            Verdict::Complete => format!("revision {latest} successfully rolled out"),
+            Verdict::NoReplicas => {
+                "the workload has no replicas, so no Pod can test an edit".to_owned()
+            }
+            Verdict::Unconfirmed(evidence) => format!(
+                "revision {latest} is unconfirmed, because {}",
+                self.explain(evidence)
+            ),
+            Verdict::Signaled(pods) => format!(
+                "revision {latest} is stable, but {pods} of {} Pods have not confirmed that they have loaded the \
+                 current ConfigMaps and Secrets; add a reload that confirms, or run kubectl rollout restart",
+                self.summary.members.len()
+            ),
+            Verdict::Rejected { pod, .. } => format!("a change failed on {pod}"),
+            Verdict::NoLeader(_) => "the group has no leader".to_owned(),
+            Verdict::Progressing | Verdict::Held | Verdict::Failed => self.next_step(),
+        };
+        printable::line(&line).into_owned()
+    }
+
+    /// Returns why this evidence is not enough, and the fixes.
+    fn explain(&self, evidence: Evidence) -> String {
+        let (cause, missing) = match evidence {
+            Evidence::FailedStart => {
+                let mut members = self.summary.members.iter();
+                let member =
+                    members.find(|it| it.row.is_some_and(|row| row.evidence == Some(evidence)));
+                let pod = member.map_or("a Pod", |it| &it.name);
+                return format!(
+                    "{pod} could not start with it; check the log of that Pod, and fix or revert the ConfigMap"
+                );
+            }
+            Evidence::NoInstall => {
+                return "the install hook has not run with it; run kubectl rollout restart"
+                    .to_owned();
+            }
+            Evidence::NoCheck => ("no check has tested it", "a check"),
+            Evidence::NoReload => (
+                "no program has confirmed a reload",
+                "a reload that confirms",
+            ),
+            _ => (
+                "nothing has checked it or confirmed a reload",
+                "a check and a reload that confirms",
+            ),
+        };
+        format!("{cause}; add {missing}, or run kubectl rollout restart")
+    }
+
+    /// Describes the next step of the rollout or the rollback.
+    fn next_step(&self) -> String {
         let Some(group) = &self.summary.group else {
             return Wait::Join.to_string();
         };
         let latest = self.latest.id();
         let waiting = self.summary.waiting.as_ref();
         let next = waiting.map(|wait| format!("; {wait}")).unwrap_or_default();
-        let line = if latest != group.target {
+        if latest != group.target {
             let absent = group
                 .config_maps
                 .iter()
@@ -152,27 +193,18 @@ impl Report {
             std::iter::once(line).chain(absent).collect()
         } else if let Some(failure) = group.failure() {
             let (pod, reason) = (&failure.pod, &failure.reason);
-            format!("revision {latest} failed on {pod}: {reason}{next}")
-        } else if self.phase() == RolloutPhase::Complete {
-            format!("revision {latest} successfully rolled out")
-        } else if self.phase() == RolloutPhase::Unconfirmed {
-            let members = self.summary.members.iter();
-            let unconfirmed =
-                members.filter(|it| it.row.is_some_and(|row| row.outcome == Outcome::Signaled));
-            format!(
-                "revision {latest} is signaled, but {} of {} Pods have not confirmed the reload; use \
-                 a reload that confirms, or run kubectl rollout restart",
-                unconfirmed.count(),
-                self.summary.members.len()
-            )
+            match self.verdict() {
+                // The failure message has the reason.
+                Verdict::Failed => format!("revision {latest} failed on {pod}{next}"),
+                _ => format!("revision {latest} failed on {pod}: {reason}{next}"),
+            }
         } else {
             let members = &self.summary.members;
             let rows = members.iter().filter_map(|member| member.row);
             let updated = rows.filter(|row| row.revision == latest && row.slot.is_none());
             let (updated, members) = (updated.count(), members.len());
             format!("revision {latest}: {updated} of {members} members updated{next}")
-        };
-        printable::line(&line).into_owned()
+        }
     }
 
     /// Returns one line for each problem.
@@ -198,6 +230,11 @@ impl Report {
     /// Returns the revisions, the progress, the problems and a table of the members.
     pub(super) fn text(&self, object: &str) -> String {
         let mut lines = Vec::new();
+        if let Some(pod) = &self.details.unready {
+            lines.push(pod.line());
+            lines.extend(pod.output());
+            lines.push(String::new());
+        }
         if let Some(WorkloadObject { workload, .. }) = self.owner.object() {
             let (reference, replicas) = (&workload.reference, workload.replicas);
             let update = workload.update.map(|update| format!(", update {update}"));
@@ -221,10 +258,7 @@ impl Report {
         for warning in self.warnings() {
             lines.push(format!("warning: {warning}"));
         }
-        if let Some(pod) = &self.details.unready {
-            lines.push(pod.line());
-            lines.extend(pod.output());
-        }
+
         let row = |member: &MemberSummary| {
             let revision = member.row.map(|row| row.revision.to_string());
             vec![
@@ -263,9 +297,13 @@ impl Report {
                 "update": workload.update.map(|update| format!("{update:?}")),
             })
         });
-        let failure = group.and_then(Group::failure).map(|failure| {
-            json!({"pod": failure.pod, "reason": failure.reason, "output": self.details.program_error})
-        });
+        let failure = match self.verdict() {
+            Verdict::Rejected { pod, reason } => Some((pod, reason)),
+            _ => group
+                .and_then(Group::failure)
+                .map(|it| (it.pod.clone(), it.reason.clone())),
+        };
+        let failure = failure.map(|(pod, reason)| json!({"pod": pod, "reason": reason, "output": self.details.program_error}));
         json!({
             "phase": self.phase().to_string(),
             "message": self.progress(),
@@ -289,7 +327,13 @@ impl Report {
         let Some(row) = member.row else {
             return vec!["joining"];
         };
+        let is_unready = self
+            .details
+            .unready
+            .as_ref()
+            .is_some_and(|pod| pod.name == member.name);
         let slot = row.slot.map(|slot| match slot {
+            _ if is_unready => "not ready",
             Slot::Reload => "updating",
             Slot::Restart => "restarting",
         });

@@ -8,8 +8,8 @@ use kubesup_cluster::port_forward::{self, Cluster, PodSelection};
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, Workloads};
 use kubesup_rollout::{
-    ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutPhase, RolloutState, Summary, Update,
-    Wait, WorkloadRef,
+    ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutState, Summary, Update, Verdict, Wait,
+    WorkloadRef,
 };
 use kubesup_service::status_body::StatusBody;
 use kubesup_settings::{ObjectKind, Settings, printable, truncate};
@@ -18,10 +18,10 @@ use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Action, Arguments};
-use super::program_error::program_error;
+use super::program_error::{latest_error, program_error};
 use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Report};
-use super::unready::{Condition, Diagnosis, UnreadyPod};
+use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
@@ -137,7 +137,16 @@ impl<'a> SelectedGroup<'a> {
         let names = group.map(|group| group.config_maps.as_slice());
         let latest = self.read_latest(names.unwrap_or_default(), &owner).await?;
         let workload = owner.object().map(|object| &object.workload);
-        let mut summary = Summary::new(&state, &peers, workload);
+        let names = group.map(|group| group.secrets.as_slice());
+        let (secrets, unreadable) = match self.rollout.read_secrets(names.unwrap_or_default()).await
+        {
+            Err(error) if error.kind == ErrorKind::Rejected => {
+                (None, Some(Problem::UnreadableSecret(error)))
+            }
+            secrets => (Some(secrets?), None),
+        };
+        let mut summary = Summary::new(&state, &peers, workload, secrets);
+        summary.problems.extend(unreadable);
         summary.problems.extend_from_slice(&self.problems);
         let canary = group.and_then(|group| group.canary);
         let canary = canary.and_then(|canary| peers.iter().find(|peer| peer.id == canary.pod));
@@ -179,20 +188,25 @@ impl<'a> SelectedGroup<'a> {
 
     /// Adds the facts that are too expensive for each poll. Omits a fact that the caller cannot read.
     pub(super) async fn add_details(&self, report: &mut Report) {
-        report.details.unready = self.unready_pod(report).await;
+        let verdict = report.verdict();
+        if verdict == Verdict::Progressing {
+            report.details.unready = self.unready_pod(report).await;
+        }
         let Some(group) = &report.summary.group else {
             return;
         };
         let stable = group.stable;
-        if report.phase() == RolloutPhase::Failed
-            && let Some(failure) = group.failure()
-        {
-            let history = self
-                .query(&failure.pod, "/v1/history")
-                .await
-                .unwrap_or_default();
-            report.details.program_error = program_error(&history, group.target, &failure.reason);
-        }
+        let history = async |pod: &str| self.query(pod, "/v1/history").await.unwrap_or_default();
+        report.details.program_error = match (&verdict, group.failure()) {
+            (Verdict::Failed, Some(failure)) => {
+                program_error(&history(&failure.pod).await, group.target, &failure.reason)
+            }
+            (Verdict::Rejected { pod, .. }, _) => latest_error(&history(pod).await),
+            (Verdict::NoLeader(pods), _) if let Some(pod) = pods.first() => {
+                latest_error(&history(pod).await)
+            }
+            _ => Vec::new(),
+        };
         if group.stored_size.is_none() {
             return;
         }
@@ -207,11 +221,12 @@ impl<'a> SelectedGroup<'a> {
         }
     }
 
-    /// Returns the newest Pod that is not ready, if the rollout waits for the workload's Pods rather than for an edit.
+    /// Returns the newest Pod that is not ready, among those that the rollout waits for.
     pub(super) async fn unready_pod(&self, report: &Report) -> Option<UnreadyPod> {
-        let is_updating = match report.summary.waiting.as_ref()? {
-            Wait::Update(update, _) => *update == Update::Progressing,
-            Wait::Join | Wait::Unavailable(_) | Wait::Replicas { .. } => false,
+        let waiting = report.summary.waiting.as_ref()?;
+        let named = match waiting {
+            Wait::Update(..) | Wait::Join | Wait::Unavailable(_) | Wait::Replicas { .. } => None,
+            Wait::Health(pods) | Wait::Slots(pods) | Wait::Secret(pods) => Some(pods),
             _ => return None,
         };
         let (object, cluster) = (report.owner.object()?, self.cluster()?);
@@ -226,14 +241,22 @@ impl<'a> SelectedGroup<'a> {
         let members = &report.summary.members;
         let (name, pod) = pods
             .filter(|(name, _)| !members.iter().any(|it| it.available && it.name == **name))
+            .filter(|(name, _)| named.is_none_or(|pods| pods.contains(name)))
             .max_by_key(|(_, pod)| created(pod))?;
         let settings = PodSettings::of(object.pod.clone()).parsed();
         // Invalid settings end the container, so they need no longer timeout.
         let timeout = settings.map_or(Duration::MAX, |settings| settings.rollout_timeout);
+        let blocks = match waiting {
+            // An earlier Pod can have the template that the update replaces.
+            Wait::Update(Update::Progressing, _) if created(pod) == newest => Some(Blocked::Update),
+            Wait::Secret(_) => Some(Blocked::Secret),
+            _ => None,
+        };
         Some(UnreadyPod {
             name: name.clone(),
             diagnosis: self.diagnose(&cluster, name, pod).await?,
-            update_timeout: (is_updating && created(pod) == newest).then_some(timeout),
+            blocks,
+            timeout,
         })
     }
 

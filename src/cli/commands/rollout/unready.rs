@@ -1,4 +1,4 @@
-//! Finds out why a new Pod is not ready, and decides whether it has failed the workload's rolling update.
+//! Finds out why a Pod is not ready, and decides when to stop waiting for it.
 
 use std::time::Duration;
 
@@ -20,9 +20,19 @@ const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct UnreadyPod {
     pub(super) name: String,
     pub(super) diagnosis: Diagnosis,
-    /// The `rollout-timeout` if a rolling update waits for this Pod, and has created no later Pod. An earlier Pod can
-    /// have the template that the update replaces.
-    pub(super) update_timeout: Option<Duration>,
+    /// The change that waits for this Pod, if no member will roll it back.
+    pub(super) blocks: Option<Blocked>,
+    /// The `rollout-timeout`.
+    pub(super) timeout: Duration,
+}
+
+/// A change that stalls for as long as a Pod is not ready.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Blocked {
+    /// The workload's rolling update.
+    Update,
+    /// A change to a Secret or a watched file.
+    Secret,
 }
 
 /// The reason why a Pod is not ready.
@@ -96,11 +106,12 @@ impl Diagnosis {
 }
 
 impl UnreadyPod {
-    /// Returns whether the Pod has failed the rolling update. The command saw it in the condition `first`, `elapsed` ago.
+    /// Returns whether the Pod has failed the blocked change. The command saw it in the condition `first`, `elapsed` ago.
     pub(super) fn has_failed(&self, first: Condition, elapsed: Duration) -> bool {
-        let Some(timeout) = self.update_timeout else {
+        if self.blocks.is_none() {
             return false;
-        };
+        }
+        let timeout = self.timeout;
         match self.diagnosis.condition {
             // The kubelet's backoff can delay a start that would succeed, so only a new exit counts.
             Condition::Exited(_) if self.diagnosis.condition == first => false,
@@ -125,14 +136,25 @@ impl UnreadyPod {
     /// Returns the escaped failure message. `workload` is a name such as `deployment/web`.
     pub(super) fn failure(&self, workload: &str) -> String {
         let (pod, reason) = (&self.name, self.diagnosis.reason.trim_end_matches('.'));
-        let lead = format!("The rolling update of {workload} failed on {pod}: {reason}.");
+        let (change, fix) = if self.blocks == Some(Blocked::Secret) {
+            (
+                "A change to a Secret or a watched file".to_owned(),
+                "kubesup does not roll back this change. The other Pods wait until you fix it."
+                    .to_owned(),
+            )
+        } else {
+            (
+                format!("The rolling update of {workload}"),
+                format!(
+                    "Kubernetes keeps trying. Apply a fix, or run kubectl rollout undo {workload}. An undo does not \
+                     restore the ConfigMaps that kubesup watches."
+                ),
+            )
+        };
+        let lead = format!("{change} failed on {pod}: {reason}.");
         let mut lines = vec![printable::line(&lead).into_owned()];
         lines.extend(self.output());
-        lines.push(format!(
-            "Kubernetes keeps trying. Apply a fix, or run kubectl rollout undo {}. An undo does not restore the \
-             ConfigMaps that kubesup watches.",
-            printable::line(workload)
-        ));
+        lines.push(printable::line(&fix).into_owned());
         lines.join("\n")
     }
 }

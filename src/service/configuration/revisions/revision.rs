@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::ConfigMapRevision;
+use kubesup_rollout::{ConfigMapRevision, SecretsId};
 use kubesup_state::{Inputs, Part, Parts, RevisionId};
 
 use crate::config_maps;
@@ -15,15 +15,21 @@ pub(crate) struct Revision {
     pub(crate) base: BasePackage,
     /// The ConfigMaps of `inputs`.
     pub(crate) config_maps: ConfigMapRevision,
+    /// The names of the Secrets of `inputs`, and their ID.
+    pub(crate) secret_names: Arc<[String]>,
+    pub(crate) secrets: SecretsId,
 }
 
 impl Revision {
     pub(crate) fn new(inputs: Arc<Inputs>, base: BasePackage) -> Revision {
         let config_maps = config_maps::revision(&inputs.sources);
+        let (secret_names, secrets) = config_maps::secrets(&inputs.sources);
         Revision {
             inputs,
             base,
             config_maps,
+            secret_names,
+            secrets,
         }
     }
 
@@ -36,7 +42,7 @@ impl Revision {
         self.id() == other.id() && self.base == other.base
     }
 
-    pub(super) fn changes(&self, newer: &Revision) -> Parts {
+    pub(crate) fn changes(&self, newer: &Revision) -> Parts {
         let mut parts = Parts::new();
         if !Arc::ptr_eq(&self.inputs, &newer.inputs) {
             parts = self.inputs.sources.changes(&newer.inputs.sources);

@@ -16,7 +16,7 @@ pub(super) fn group(replicas: usize, reload: Reload) -> World {
 /// Returns the outcome of a good edit that reaches running programs.
 pub(super) fn success(reload: Reload) -> RolloutPhase {
     match reload {
-        Reload::Confirming | Reload::Restart => Complete,
+        Reload::Confirming | Reload::Blind | Reload::Restart => Complete,
         Reload::Signal => Unconfirmed,
     }
 }

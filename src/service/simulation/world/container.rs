@@ -389,9 +389,7 @@ impl World {
     pub(super) fn finish_startup(&mut self, index: usize) {
         let program = self.container(index).program.as_mut().unwrap();
         program.up_at = None;
-        if matches!(program.content.edit, Edit::Typo | Edit::Rejected)
-            || self.pods[index].is_crashing
-        {
+        if program.content.edit.prevents_start() || self.pods[index].is_crashing {
             self.end_program(index, 1);
             self.run_service(index);
         }
@@ -435,7 +433,8 @@ impl World {
             program.content = content;
         }
         self.container(index).program = Some(program);
-        self.container(index).end_reload(is_refused.into());
+        let fails = is_refused && self.setup.reload != Reload::Blind;
+        self.container(index).end_reload(fails.into());
         if !program.is_leaving {
             self.end_disruption(index);
         }

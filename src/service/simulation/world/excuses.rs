@@ -4,11 +4,10 @@
 //! counts only if a guarantee would be violated.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use super::Guarantee::{
-    self, Budget, Converges, Floor, NoEditDuringUpdate, NoSecretRollback, OneCanary, Recovers,
-    RollsBack, ServesGoodEdit, StableWorks, UpToDate,
+    self, Budget, Converges, Floor, NewPodStarts, NoEditDuringUpdate, NoSecretRollback, OneCanary,
+    Recovers, RollsBack, ServesGoodEdit, StableWorks, UpToDate,
 };
 use super::pod::Pod;
 use super::{Access, Change, Edit, Needs, Reload, World};
@@ -27,7 +26,7 @@ pub enum Excuse {
     OverdueSecret,
     /// The files of a rollback have made a restart necessary, which has waited for `rollout-timeout`.
     OverdueRestart,
-    /// The program ignores a signal, and kubesup cannot detect that.
+    /// The program ignores a reload, and kubesup cannot detect that.
     UnconfirmedReload,
     /// New Pods have started with an edit that the other Pods cannot reload.
     StartOnlyEdit,
@@ -69,7 +68,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
     (Excuse::UndetectedHarm, 14, &[RollsBack, StableWorks]),
     (Excuse::NoWitness, 5, &[RollsBack]),
-    (Excuse::UnfinishedRelease, 1, &[RollsBack]),
+    (Excuse::UnfinishedRelease, 1, &[RollsBack, NewPodStarts]),
     (Excuse::Coincidence, 12, &[Recovers, ServesGoodEdit]),
     (
         Excuse::UndoneRelease,
@@ -87,6 +86,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             NoEditDuringUpdate,
             StableWorks,
             RollsBack,
+            NewPodStarts,
             ServesGoodEdit,
             Converges,
         ],
@@ -100,6 +100,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             NoEditDuringUpdate,
             NoSecretRollback,
             RollsBack,
+            NewPodStarts,
         ],
     ),
 ];
@@ -170,10 +171,11 @@ impl World {
             Excuse::UndetectedHarm if guarantee == StableWorks => {
                 targets.contains(&Edit::OutOfMemory)
             }
-            // In a rollout, the kubelet's verdict and a confirmation count too.
+            // In a rollout, the kubelet's verdict and the evidence count too.
             Excuse::UndetectedHarm => targets.iter().any(|it| {
-                !(self.can_return_to(*it)
-                    || setup.has_canary && matches!(it, Edit::Unready | Edit::Typo))
+                let is_detected = matches!(it, Edit::Unready | Edit::Typo | Edit::ReloadOnly)
+                    && !self.is_wrongly_passed(*it);
+                !(self.can_return_to(*it) || setup.has_canary && is_detected)
             }),
             Excuse::StartOnlyEdit => {
                 setup.has_canary
@@ -182,7 +184,11 @@ impl World {
                     && self.working().any(|it| it.loaded() == Some(latest))
             }
             // A program that cannot start with the edit must start with the stable revision instead.
-            Excuse::NoWitness if setup.has_canary && latest == Edit::Typo => false,
+            Excuse::NoWitness
+                if setup.has_canary && matches!(latest, Edit::Typo | Edit::ReloadOnly) =>
+            {
+                false
+            }
             Excuse::NoWitness => {
                 let is_witness = |pod: &Pod| pod.history.witnessed == Some(latest);
                 if setup.has_canary {
@@ -232,20 +238,26 @@ impl World {
             }
             Excuse::StateOverridden => {
                 setup.has_canary
-                    && (history.has(history.settled_at, |it| {
+                    && (history.has(history.recovered_at, |it| {
                         matches!(it, Change::Promote | Change::Reset)
                     }) && guarantee != ServesGoodEdit
-                        || history.has(Duration::ZERO, |it| it == Change::Forge))
+                        || history.forged_at.is_some())
             }
             Excuse::NoAccess if guarantee == NoSecretRollback => {
                 self.access == Access::Unreachable && pod.is_some_and(|it| it.program().is_none())
             }
-            Excuse::NoAccess if guarantee == RollsBack => {
+            Excuse::NoAccess if matches!(guarantee, RollsBack | NewPodStarts) => {
                 setup.has_canary && !self.spec.is_readable && !history.templates.is_empty()
             }
             Excuse::NoAccess => {
-                !self.spec.is_readable
-                    || history.has(history.settled_at, |it| matches!(it, Change::Access(..)))
+                // Without the workload, a member knows neither its updates nor its replica count.
+                let has_changed = history.recovered_at <= history.resized_at
+                    || history
+                        .templates
+                        .last()
+                        .is_some_and(|it| history.recovered_at <= it.0);
+                (!self.spec.is_readable && has_changed)
+                    || history.has(history.recovered_at, |it| matches!(it, Change::Access(..)))
             }
         }
     }
@@ -269,7 +281,7 @@ impl World {
     fn starts_unfinished_release(&self, pod: &Pod) -> bool {
         let history = &self.history;
         self.setup.has_canary
-            && self.setup.reload == Reload::Signal
+            && !self.setup.has_evidence()
             && pod.history.proven.is_none()
             && history
                 .templates

@@ -23,7 +23,7 @@ pub enum Guarantee {
     OneCanary,
     /// No working member applies an edit during the workload's update.
     NoEditDuringUpdate,
-    /// A bad edit never becomes stable.
+    /// A bad edit never becomes stable, nor does an edit that prevents a start and lacks evidence.
     StableWorks,
     /// A container that has long run the group's revision never loads a forged revision.
     NoForgery,
@@ -51,8 +51,12 @@ pub enum Guarantee {
     KeepsQuorum,
     /// Time passes.
     NoBusyLoop,
-    /// In the end, the gate succeeds only if every available Pod has loaded the latest edit.
+    /// In the end, the gate succeeds only if every available Pod has loaded the latest edit and Secret, and a
+    /// leader is promoted if the group needs one. A reload hook that hides a refusal is not covered.
     TrueSuccess,
+    /// In the end, a new Pod starts although the latest edit prevents a start, and reports that in an Event. An edit
+    /// that a check and a confirmed reload have both passed is not covered.
+    NewPodStarts,
     /// In the end, all Pods work if the latest edit is good.
     Recovers,
     /// In the end, Pods that worked before a bad edit work again.
@@ -246,7 +250,46 @@ impl World {
 
     /// Returns whether the programs ignore the edit without reporting that. It then reaches them all, and harms none.
     pub fn is_ignored(&self, edit: Edit) -> bool {
-        matches!(edit, Edit::Typo | Edit::StartOnly) && self.setup.reload == Reload::Signal
+        matches!(edit, Edit::Typo | Edit::StartOnly)
+            && matches!(self.setup.reload, Reload::Signal | Reload::Blind)
+    }
+
+    /// Returns whether both the check and a confirmed reload pass the edit, although it prevents a start.
+    pub(super) fn is_wrongly_passed(&self, edit: Edit) -> bool {
+        let is_confirmed = matches!(
+            (edit, self.setup.reload),
+            (Edit::ReloadOnly, Reload::Confirming | Reload::Blind) | (Edit::Typo, Reload::Blind)
+        );
+        self.setup.has_check && is_confirmed
+    }
+
+    /// Adds a Pod to a working group whose latest edit prevents a start.
+    pub fn check_new_pod(&mut self) {
+        let (replicas, targets) = (self.spec.replicas, &self.history.targets);
+        let is_whole = !self.is_updating() && replicas > 0 && self.working().count() == replicas;
+        let is_covered = targets
+            .iter()
+            .all(|it| self.is_good(*it) || (it.prevents_start() && !self.is_wrongly_passed(*it)));
+        if !(self.setup.has_canary && self.latest().prevents_start() && is_whole && is_covered) {
+            return;
+        }
+        let index = self.pods.len();
+        self.log.events.clear();
+        self.change(Change::Scale(u8::try_from(replicas + 1).unwrap()));
+        let has_started = |world: &World| {
+            let works = world
+                .pods
+                .get(index)
+                .is_some_and(|it| world.has_worked(it, secs(1)));
+            works
+                && world
+                    .log
+                    .reasons()
+                    .iter()
+                    .any(|it| ["RolloutFallback", "RolloutStoredCopy"].contains(it))
+        };
+        self.advance(self.setup.timeout, has_started);
+        self.require(Guarantee::NewPodStarts, Some(index), has_started(self));
     }
 
     pub(super) fn check_write(&mut self, previous: &RolloutState) {
@@ -271,10 +314,12 @@ impl World {
             self.history.pending.drain(..position.unwrap_or(0));
         }
         if previous.stable != group.stable {
+            let edit = Edit::of(group.stable);
+            let works = !edit.is_bad() && !edit.prevents_start();
             self.require(
                 Guarantee::StableWorks,
                 None,
-                !Edit::of(group.stable).is_bad(),
+                works || self.is_wrongly_passed(edit),
             );
         }
     }
@@ -297,7 +342,9 @@ impl World {
     /// Returns whether a rollback to the edit repairs a Pod. After an exit, that needs no reload.
     pub(super) fn can_return_to(&self, edit: Edit) -> bool {
         self.is_applicable(edit)
-            || (self.is_good(edit) && self.setup.has_canary && self.latest() == Edit::Typo)
+            || (self.is_good(edit)
+                && self.setup.has_canary
+                && matches!(self.latest(), Edit::Typo | Edit::ReloadOnly))
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -316,9 +363,15 @@ impl World {
         let has_good_past =
             |pod: &Pod| pod.history.targets.iter().any(|it| self.can_return_to(*it));
         let mut unmet = Vec::new();
-        for (index, pod) in self.active() {
-            if gate == RolloutPhase::Complete && pod.is_available() && pod.loaded() != Some(latest)
-            {
+        let is_hidden = self.setup.reload == Reload::Blind && self.is_ignored(latest);
+        for (index, pod) in self.active().filter(|(_, pod)| pod.is_available()) {
+            let is_current = pod.loaded() == Some(latest)
+                && pod
+                    .program()
+                    .is_some_and(|it| it.content.secret == self.secret());
+            let is_led = !self.setup.has_leader || self.leader().is_some();
+            let is_true = is_led && (is_current || is_hidden);
+            if gate == RolloutPhase::Complete && !is_true {
                 unmet.push((Guarantee::TrueSuccess, Some(index)));
             }
         }

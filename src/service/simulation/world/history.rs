@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::pod::{Pod, Status};
 use super::program::{Content, Template};
-use super::{Change, Edit, Excuse, Guarantee, Setup, World};
+use super::{Access, Change, Edit, Excuse, Guarantee, Setup, World};
 use crate::secs;
 
 #[derive(Default)]
@@ -40,6 +40,10 @@ pub struct History {
     pub early: BTreeSet<Edit>,
     /// The last time at which a program did not work with each edit on disk.
     pub failed_at: BTreeMap<Edit, Duration>,
+    /// The last time at which the intact Pods had long worked with one edit, with access and without an override.
+    pub recovered_at: Duration,
+    /// When the stable revision was forged, until a later edit has replaced it.
+    pub forged_at: Option<Duration>,
     /// The last time at which the whole group had long worked with the latest edit.
     pub settled_at: Duration,
     /// The edit at that time, and each later edit that may have become a rollback target.
@@ -123,6 +127,7 @@ impl World {
             }
             Change::Exit(index) => self.track_failure(index),
             Change::Retry => self.allow_canary(self.latest()),
+            Change::Forge => self.history.forged_at = Some(self.now),
             Change::Secret | Change::BadSecret if self.latest() == Edit::Typo => {
                 self.allow_canary(Edit::Typo);
             }
@@ -257,6 +262,29 @@ impl World {
         }
     }
 
+    /// Returns whether no loss of access, promotion or reset still affects the group. The latest edit may have failed.
+    fn has_recovered(&self) -> bool {
+        let long = self.setup.long();
+        let is_cause = |it| matches!(it, Change::RestoreAccess | Change::Promote | Change::Reset);
+        let mut intact = self
+            .active()
+            .map(|(_, pod)| pod)
+            .filter(|pod| !pod.is_faulty())
+            .peekable();
+        let edit = intact.peek().and_then(|pod| pod.files());
+        self.access == Access::Full
+            && edit.is_some()
+            && !self.is_updating()
+            && !self.history.has(self.now.saturating_sub(long), is_cause)
+            && intact.all(|pod| {
+                let spell = pod.history.spell;
+                self.has_worked(pod, long)
+                    && spell.is_some_and(|(files, since)| {
+                        Some(files) == edit && since + long <= self.now
+                    })
+            })
+    }
+
     pub(super) fn track_programs(&mut self) {
         let (now, latest, long) = (self.now, self.latest(), self.setup.long());
         for index in 0..self.pods.len() {
@@ -273,6 +301,9 @@ impl World {
         if available < std::mem::replace(&mut self.history.available, available) {
             self.history.resized_at = now;
         }
+        if self.has_recovered() {
+            self.history.recovered_at = now;
+        }
         let is_settled = |(_, pod): (_, &Pod)| {
             pod.history.proven == Some(latest)
                 && pod.files() == Some(latest)
@@ -281,8 +312,11 @@ impl World {
         let is_quiet = self.scheduled.is_empty() && self.history.changed_at() + long <= now;
         if is_quiet && available > 0 && !self.is_updating() && self.active().all(is_settled) {
             self.history.settled_at = now;
-            // Without a confirmation, the previous revision stays stable.
-            if self.setup.reload != super::Reload::Signal {
+            // Without evidence, the previous revision stays stable.
+            if self.setup.has_evidence() {
+                self.history
+                    .forged_at
+                    .take_if(|at| *at < self.history.edited_at);
                 self.history.targets.retain(|it| *it == latest);
             }
             self.history.lost.clear();

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_render::package::{CommandLine, Package, Source};
+use kubesup_rollout::SecretsId;
 use kubesup_service::{DrainMode, ElectionMode, Service, ServiceParams};
 use kubesup_settings::{Hook, Key, Layer, Layers, Origin, load, resolve};
 use kubesup_state::{Delta, PodIdentity, Store, TypedDelta, WatchKey, WatchUpdate};
@@ -48,8 +49,11 @@ fn package(setup: Setup) -> Package {
             .hooks
             .insert(Hook::Suitability, source("#!/bin/sh\n"));
     }
-    for hook in [Hook::Check, Hook::HealthCheck] {
-        package.hooks.insert(hook, source("#!/bin/sh\n"));
+    package
+        .hooks
+        .insert(Hook::HealthCheck, source("#!/bin/sh\n"));
+    if setup.has_check {
+        package.hooks.insert(Hook::Check, source("#!/bin/sh\n"));
     }
     package
 }
@@ -97,7 +101,7 @@ fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
         set("health-check-timeout", "5s");
     }
     match setup.reload {
-        Reload::Confirming => set("reconfigure", "exec:reload"),
+        Reload::Confirming | Reload::Blind => set("reconfigure", "exec:reload"),
         Reload::Signal => set("reconfigure", "signal:HUP"),
         Reload::Restart => set("reconfigure", "restart"),
     }
@@ -110,7 +114,9 @@ fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
         set("config", NAMES[template.name]);
     } else {
         files.push(NAMES[template.name]);
-        set("check", "check");
+        if setup.has_check {
+            set("check", "check");
+        }
         if setup.has_health_check {
             set("health-check", "exec:health");
         }
@@ -195,6 +201,15 @@ pub fn secret(version: usize) -> WatchUpdate {
         ..core::Secret::default()
     };
     WatchKey::Secret { name: "tls".into() }.update(TypedDelta::Secrets(Delta::Reset(vec![object])))
+}
+
+/// Returns the ID that `kubesup rollout status` computes for this version of the Secret.
+pub fn secrets_id(setup: Setup, version: usize) -> SecretsId {
+    if setup.secret == SecretSource::Watch {
+        return SecretsId::default();
+    }
+    let data = [("VERSION".to_owned(), version.to_string().as_str().into())].into();
+    SecretsId::of(&["tls".to_owned()], [("", &data)])
 }
 
 pub fn slice(endpoints: impl Iterator<Item = (usize, bool, bool)>) -> WatchUpdate {

@@ -71,6 +71,8 @@ pub enum Edit {
     StartOnly,
     /// The program becomes unhealthy 5 s before the end of its second stability window.
     SlowlyHarmful,
+    /// A running program reloads it and works, but a start exits. The check passes it.
+    ReloadOnly,
     /// The check rejects it.
     Rejected,
     /// A start exits, a confirming reload fails, and a signal has no effect.
@@ -90,6 +92,7 @@ static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::ne
     let good = [Old, New, Newer, Huge, Forged, NeedsV2, StartOnly];
     let bad = [
         SlowlyHarmful,
+        ReloadOnly,
         Rejected,
         Typo,
         Unhealthy,
@@ -131,6 +134,11 @@ impl Edit {
         let mut all = REVISIONS.iter();
         let found = all.find(|it| (it.0, it.1) == (self, name));
         found.unwrap().2.clone()
+    }
+
+    /// Returns whether a program that starts with the edit exits.
+    pub fn prevents_start(self) -> bool {
+        matches!(self, Edit::Typo | Edit::Rejected | Edit::ReloadOnly)
     }
 
     /// Returns whether no program passes the stability window with the edit.
@@ -188,6 +196,8 @@ impl Template {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Reload {
     Confirming,
+    /// The hook succeeds even if the program loads nothing, like a hook that only runs `kill`.
+    Blind,
     Signal,
     Restart,
 }

@@ -48,7 +48,7 @@ configMapGenerator:
 
 # kubesup also watches a Secret by name. Create secrets.toml, keep it out of version control, and set
 # kubesup.dev/secrets in deployment.yaml. Templates read its values as they read the others. A Secret has no canary and
-# no rollback, and `kubesup rollout status` does not wait for it, so keep only credentials in it.
+# no rollback, so keep only credentials in it.
 # secretGenerator:
 #   - name: {{name}}-secrets
 #     options: {disableNameSuffixHash: true}

@@ -1,0 +1,132 @@
+//! Derives the parts of a member's row that describe its evidence, its Secrets and its role.
+
+use super::Member;
+use crate::{
+    AttemptProgress, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome, Role, Row,
+    SecretsId,
+};
+
+impl Member {
+    /// Returns the service's evidence for the attempted revision, with what only the member and the group know.
+    pub(super) fn evidence(&self, revision: ConfigMapRevisionId) -> Option<Evidence> {
+        let (reported, evidence) = self.local.evidence?;
+        if reported != revision {
+            None
+        } else if evidence.is_enough() {
+            Some(evidence)
+        } else if self.failed_start == Some(revision) {
+            Some(Evidence::FailedStart)
+        } else if self
+            .group()
+            .is_some_and(|it| it.target == revision && it.is_revert())
+        {
+            Some(Evidence::Unneeded)
+        } else {
+            Some(evidence)
+        }
+    }
+
+    /// Returns the event for a container that has just become healthy, if it had to use an older revision.
+    pub(super) fn fallback_event(&self) -> Option<Event> {
+        let (latest, used) = (self.latest()?, self.attempted()?);
+        let is_unusable = self.failed_start == Some(latest) || self.has_failed(latest);
+        (!self.is_alone() && used != latest && is_unusable)
+            .then_some(Event::Fallback { latest, used })
+    }
+
+    /// Returns the load of the next row, which has this outcome. `old` is this member's row in the state.
+    pub(super) fn load(&self, outcome: Outcome, old: Option<Row>) -> Load {
+        match (outcome, old) {
+            (Outcome::Broken, Some(old)) if old.outcome != Outcome::Broken => {
+                Load::Rejected(old.revision)
+            }
+            // A newer Secret may be the fix, and the outcome changes only when the program is healthy again.
+            (Outcome::Broken, Some(old)) if old.secrets == self.local.secrets_id => old.load,
+            _ => self.local.load,
+        }
+    }
+
+    /// Records the reason if this member's rejection has begun, or if the group has no other reason. A reason that
+    /// only changes with the endpoints causes no write.
+    pub(super) fn record_rejection(&self, group: &mut Group) {
+        let is_rejected = |row: &Row| matches!(row.load, Load::Rejected(_));
+        group
+            .rejection
+            .take_if(|(pod, _)| !group.rows.get(pod).is_some_and(is_rejected));
+        let Some(row) = group
+            .rows
+            .get(&self.config.id)
+            .filter(|row| is_rejected(row))
+        else {
+            return;
+        };
+        let is_known = self
+            .row()
+            .is_some_and(|old| (old.load, old.secrets) == (row.load, row.secrets));
+        if is_known && group.rejection.is_some() {
+            return;
+        }
+        let reason = self.local.rejection.clone().unwrap_or_else(|| self.harm());
+        group.rejection = Some((self.config.id, super::fail::shorten(&reason)));
+    }
+
+    /// Describes a program that a Secret or a watched file has broken.
+    fn harm(&self) -> String {
+        let symptom = match self.progress() {
+            Some(AttemptProgress::Error(_, reason)) => reason,
+            _ => "the program stopped working",
+        };
+        let secrets = self
+            .local
+            .secret_names
+            .iter()
+            .map(|name| format!("Secret {name}"));
+        let suspects: Vec<_> = secrets.chain(["a watched file".to_owned()]).collect();
+        format!("{symptom} after a change to {}", suspects.join(" or "))
+    }
+
+    /// Records the names of this member's Secrets, unless another member still uses the recorded names.
+    pub(super) fn record_secret_names(&self, group: &mut Group) {
+        if *group.secrets == *self.local.secret_names || !group.rows.contains_key(&self.config.id) {
+            return;
+        }
+        let recorded = SecretsId::of(&group.secrets, []);
+        if !group
+            .rows
+            .values()
+            .any(|row| row.secrets.has_same_names(recorded))
+        {
+            group.secrets = self.local.secret_names.to_vec();
+        }
+    }
+
+    /// Returns the role of the next row. A failure counts only while it explains why the group has no leader.
+    pub(super) fn role(&self) -> Option<Role> {
+        Some(match self.local.role? {
+            Role::Leader => Role::Leader,
+            _ if self.has_failed_promotion => Role::FailedLeader,
+            _ => Role::Follower,
+        })
+    }
+
+    /// Follows the result of each promotion. `next` is about to replace the last report.
+    pub(super) fn track_promotion(&mut self, next: &Local) {
+        let is_edited =
+            next.latest != self.local.latest || next.secret_changes != self.local.secret_changes;
+        if is_edited || next.role == Some(Role::Leader) {
+            self.has_failed_promotion = false;
+        } else if next.role == Some(Role::FailedLeader) && next.role != self.local.role {
+            // The crash of a working leader is an ordinary failover, and a change that is waiting may be the fix.
+            let has_led = self.row().is_some_and(|row| row.role == Some(Role::Leader));
+            self.has_failed_promotion = !has_led && self.written() == self.latest();
+        }
+    }
+
+    /// Returns whether another available member is the promoted leader.
+    pub(super) fn has_promoted_peer(&self) -> bool {
+        let mut rows = self.group().into_iter().flat_map(|group| &group.rows);
+        rows.any(|(id, row)| {
+            row.role == Some(Role::Leader) && *id != self.config.id && self.roster.is_available(*id)
+        })
+    }
+}

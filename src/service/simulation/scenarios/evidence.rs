@@ -1,0 +1,114 @@
+//! Runs edits that a running program cannot test, and changes that the gate must wait for.
+
+use kubesup_rollout::RolloutPhase::{Complete, Progressing, Unconfirmed};
+use kubesup_rollout::{Evidence, Verdict, Wait};
+use kubesup_service::Input;
+
+use crate::world::Edit::{New, Old, ReloadOnly, Typo};
+use crate::world::{CHART, Change, Reload, SETUP, SecretSource, Setup, World, objects};
+
+#[test]
+fn new_pod_starts_after_edit_without_evidence() {
+    for base in [SETUP, CHART] {
+        for (reload, has_check, edit, evidence) in [
+            (Reload::Blind, false, Typo, Evidence::NoCheck),
+            (Reload::Confirming, false, ReloadOnly, Evidence::NoCheck),
+            (Reload::Signal, true, ReloadOnly, Evidence::NoReload),
+            (Reload::Signal, false, Typo, Evidence::NoCheckOrReload),
+        ] {
+            let mut world = World::new(Setup {
+                reload,
+                has_check,
+                ..base
+            });
+            world.change(Change::Edit(edit));
+            world.settle();
+            assert_eq!(world.verdict(), Verdict::Unconfirmed(evidence));
+            assert!(world.log.restarts.is_empty());
+
+            world.change(Change::Delete(0));
+            world.within(15, |it| it.working().count() == 3);
+            world.settle();
+            assert_eq!(world.verdict(), Verdict::Unconfirmed(Evidence::FailedStart));
+            assert!(world.log.reasons().contains(&"RolloutFallback"));
+            world.change(Change::Edit(Old));
+            world.assert_settles(Complete, Old);
+        }
+    }
+}
+
+#[test]
+fn program_restarts_after_edit_without_evidence() {
+    let mut world = World::new(Setup {
+        has_check: false,
+        ..SETUP
+    });
+    world.change(Change::Edit(ReloadOnly));
+    world.assert_settles(Unconfirmed, ReloadOnly);
+    world.change(Change::Exit(0));
+    world.within(120, |it| it.working().count() == 3);
+    world.settle();
+}
+
+#[test]
+fn rollout_restart_completes_unchecked_edit() {
+    let mut world = World::new(Setup {
+        has_check: false,
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    world.assert_settles(Unconfirmed, New);
+    world.change(Change::RestartPods);
+    world.within(120, |it| it.gate() != Progressing);
+    assert_eq!(world.gate(), Complete);
+}
+
+#[test]
+fn gate_waits_for_secret_despite_endpoint_churn() {
+    let mut world = World::new(Setup {
+        replicas: 1,
+        secret: SecretSource::Files,
+        ..SETUP
+    });
+    let churn = |world: &mut World| {
+        for other in (1..=2).cycle().take(400) {
+            let endpoints = [(0, true, false), (other, false, false)];
+            world.step(
+                0,
+                Input::Observed(vec![objects::slice(endpoints.into_iter())]),
+            );
+            world.advance(std::time::Duration::from_millis(50), |_| false);
+        }
+    };
+    churn(&mut world);
+    assert_eq!((world.gate(), world.log.writes), (Complete, 0));
+    world.change(Change::Secret);
+    assert_eq!(world.gate(), Progressing);
+    churn(&mut world);
+    assert_eq!(world.gate(), Complete);
+}
+
+#[test]
+fn signaled_secret_is_unconfirmed() {
+    let mut world = World::new(Setup {
+        reload: Reload::Signal,
+        secret: SecretSource::Files,
+        ..SETUP
+    });
+    world.change(Change::Secret);
+    world.within(30, |it| it.gate() != Progressing);
+    assert_eq!(world.verdict(), Verdict::Signaled(3));
+}
+
+#[test]
+fn gate_waits_during_failover() {
+    let mut world = World::new(Setup {
+        has_leader: true,
+        ..SETUP
+    });
+    world.change(Change::Isolate(world.leader().unwrap()));
+    world.within(30, |it| it.summary().waiting == Some(Wait::Leader));
+    world.within(60, |it| it.gate() != Progressing);
+    assert_eq!(world.gate(), Complete);
+    assert!(world.leader().is_some());
+}

@@ -1,0 +1,83 @@
+//! Runs edits that restore the previous stable revision.
+
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Unconfirmed};
+
+use crate::world::Edit::{New, Old, Unhealthy};
+use crate::world::{CHART, Change, Image, Reload, SETUP, Setup, World};
+
+/// Returns a group in which `New` has replaced `Old` as the stable revision.
+fn edited(setup: Setup) -> World {
+    let mut world = World::new(setup);
+    world.change(Change::Edit(New));
+    world.assert_settles(Complete, New);
+    world
+}
+
+#[test]
+fn revert_keeps_delay_and_slots_but_skips_canary() {
+    let restarting = Setup {
+        reload: Reload::Restart,
+        ..SETUP
+    };
+    for (setup, seconds, fewest) in [(SETUP, 11, 3), (CHART, 11, 3), (restarting, 25, 2)] {
+        let mut world = edited(setup);
+        world.change(Change::Edit(Old));
+        world.run(4);
+        assert!(world.all_run(New));
+        world.within(seconds, |it| it.all_run(Old));
+        world.assert_settles(Complete, Old);
+        assert_eq!(world.log.fewest_working, Some(fewest));
+    }
+}
+
+#[test]
+fn revert_is_fast_after_failed_fix() {
+    let mut world = edited(SETUP);
+    world.change(Change::Edit(Unhealthy));
+    world.assert_settles(Failed, New);
+    world.change(Change::Edit(Old));
+    world.within(15, |it| it.all_run(Old));
+}
+
+#[test]
+fn revert_needs_no_evidence() {
+    let mut world = World::new(Setup {
+        has_check: false,
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    world.assert_settles(Unconfirmed, New);
+    for pod in 0..3 {
+        world.change(Change::Delete(pod));
+        world.assert_settles(Complete, New);
+    }
+    world.change(Change::Edit(Old));
+    world.assert_settles(Complete, Old);
+}
+
+#[test]
+fn revert_gets_canary_with_other_template_or_secret() {
+    for (change, seconds) in [
+        (Change::Image(Image::V2), 200),
+        (Change::Secret, 200),
+        (Change::Secret, 0),
+    ] {
+        let mut world = edited(SETUP);
+        world.change(change);
+        world.run(seconds);
+        world.change(Change::Edit(Old));
+        world.run(30);
+        assert_eq!(world.log.selectors(Old).len(), 1);
+        world.assert_settles(Complete, Old);
+    }
+}
+
+#[test]
+fn harmful_revert_is_rolled_back() {
+    let mut world = edited(SETUP);
+    world.change(Change::Obsolete(Old));
+    world.change(Change::Edit(Old));
+    world.assert_settles(Failed, New);
+    assert_eq!(world.log.selectors(Old).len(), 1);
+    assert_eq!(world.group().previous, None);
+}

@@ -1,0 +1,273 @@
+//! Tests that `kubesup rollout status --wait` succeeds only for changes that the programs have loaded.
+
+use k8s_openapi::api::core::v1::Secret;
+use serde_json::json;
+
+use super::assert_outcome;
+use super::group::{ALL_VERBS, Group};
+
+const SUCCESS: &str = "successfully rolled out";
+
+impl Group {
+    fn remove_hook(&self, name: &str) {
+        std::fs::remove_file(self.package.path().join("hooks").join(name)).expect("a hook");
+    }
+
+    /// Makes a hook run this command first.
+    fn extend_hook(&self, name: &str, command: &str) {
+        let path = format!("hooks/{name}");
+        let text = std::fs::read_to_string(self.package.path().join(&path)).expect("a hook");
+        self.package
+            .write(&path, &text.replacen('\n', &format!("\n{command}\n"), 1));
+    }
+
+    fn set_secret(&self, toml: &str) {
+        self.namespace
+            .put::<Secret>(json!({"metadata": {"name": "tls"}, "stringData": {"a.toml": toml}}));
+    }
+
+    /// Starts members, for a group whose revision the test cannot compute.
+    fn start(&mut self, members: u8) {
+        (0..members).for_each(|number| self.add(number));
+        assert_outcome(&self.wait("3m"), 0, SUCCESS);
+    }
+
+    /// Adds `demo-1`, which must become ready with an older revision, and report that.
+    fn expect_fallback(&mut self) {
+        self.add(1);
+        assert_outcome(&self.wait("3m"), 3, "demo-1 could not start with it");
+        self.until("the Pod records an Event", Group::events, |events| {
+            events
+                .iter()
+                .any(|it| it.starts_with("demo-1 RolloutFallback"))
+        });
+    }
+
+    /// Waits until a caller that may forward ports sees this text, once and in the first paragraph.
+    fn expect_cause(&mut self, cause: &str) -> String {
+        let server = self.forwarding_server();
+        let shown = std::cell::RefCell::new(String::new());
+        self.until(
+            cause,
+            |group| {
+                group
+                    .run_with(
+                        &server.kubeconfig(),
+                        &["rollout", "status", "deployment/demo"],
+                    )
+                    .stdout
+            },
+            |status| {
+                shown.replace(status.clone());
+                status.contains(cause)
+            },
+        );
+        let status = shown.into_inner();
+        assert_eq!(status.matches(cause).count(), 1, "{status}");
+        assert!(status.find(cause) < status.find("workload  "), "{status}");
+        status
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn reload_without_check_is_unconfirmed() {
+    let mut group = Group::empty();
+    group.remove_hook("check");
+    group.extend_hook("reconfigure", "exit 0");
+    group.start(1);
+    group.write_config("greeting = 'old' # a comment");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    for text in ["greeting = 'crashing'", "greeting = 'crashing' # a comment"] {
+        group.write_config(text);
+        assert_outcome(
+            &group.wait("3m"),
+            3,
+            "add a check, or run kubectl rollout restart",
+        );
+    }
+    group.expect_fallback();
+    group.write_config("greeting = 'old' # a comment");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn file_that_nothing_loads_is_unconfirmed() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/files"] = json!("demo-config-2, secret/tls?");
+    group.remove_hook("reconfigure");
+    group.extend_hook("run", "grep -q good {{pkg.svc_files_path}}/rules || exit 1");
+    group
+        .namespace
+        .config_map("demo-config-2", json!({"rules": "good"}));
+    group.start(1);
+    group
+        .namespace
+        .config_map("demo-config-2", json!({"rules": "typo"}));
+    assert_outcome(&group.wait("3m"), 3, "add a reload that confirms");
+    assert_eq!(group.status(0)["revisions"]["applied"], json!(null));
+    group.expect_fallback();
+
+    // A Secret's file counts as loaded as soon as it is written.
+    group
+        .namespace
+        .config_map("demo-config-2", json!({"rules": "good"}));
+    group.set_secret("renewed");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    assert_eq!(group.kubesup(0).read("files/a.toml"), "renewed");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn install_hook_is_unconfirmed_until_new_pod_runs_it() {
+    let mut group = Group::empty();
+    group.package.write(
+        "hooks/install",
+        "#!/bin/sh\ntest {{cfg.greeting}} != restart-typo\n",
+    );
+    group.start(1);
+    // Neither a restart of the program nor one of the container runs the hook.
+    group.edit("restart-typo");
+    assert_outcome(&group.wait("3m"), 3, "the install hook has not run");
+    group.restart(0);
+    group.expect_fallback();
+    group.edit("new");
+    assert_outcome(&group.wait("3m"), 3, "the install hook has not run");
+    group.add(2);
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_follows_secret_and_fails_with_its_reason() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/secrets"] = json!("tls");
+    group.extend_hook(
+        "reconfigure",
+        "! grep -q unloadable {{pkg.svc_config_path}}/greeting || { echo bad key; exit 1; }",
+    );
+    group.set_secret("greeting = 'first'");
+    group.start(2);
+    for (value, reason, error) in [
+        (
+            "refused",
+            "/tls: the check hook exited with status 1",
+            "private output",
+        ),
+        ("unloadable", "/tls: ", "bad key"),
+        (
+            "unhealthy",
+            "after a change to Secret tls",
+            "cannot reach the database",
+        ),
+    ] {
+        let good = format!("before-{}", value.len());
+        group.set_secret(&format!("greeting = '{good}'"));
+        assert_outcome(&group.wait("3m"), 0, SUCCESS);
+        assert_eq!(group.running(), [good.as_str(); 2]);
+
+        group.set_secret(&format!("greeting = '{value}'"));
+        let outcome = group.wait("3m");
+        assert_outcome(&outcome, 1, reason);
+        let public = format!("{outcome:?} {}", group.state());
+        assert!(
+            !public.contains(value) && !public.contains(error),
+            "{public}"
+        );
+        group.expect_cause(error);
+    }
+    group.set_secret("greeting = 'fixed'");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    assert_eq!(group.running(), ["fixed"; 2]);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_fails_while_endpoints_are_rejected() {
+    let mut group = Group::empty();
+    group.package.write("config/size", "{{len svc.members}}");
+    group.extend_hook("check", "exit $(({{len svc.members}} - 1))");
+    group.start(1);
+    group.strangers = 1;
+    assert_outcome(
+        &group.wait("1m"),
+        1,
+        "cannot update the files: the check hook",
+    );
+    let version = group.object().metadata.resource_version;
+    group.strangers = 2;
+    group.expect_log(0, "exited with status 2");
+    assert_outcome(
+        &group.wait("1m"),
+        1,
+        "cannot update the files: the check hook",
+    );
+    assert_eq!(group.object().metadata.resource_version, version);
+    group.strangers = 0;
+    group.expect_status(SUCCESS);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_fails_if_program_cannot_lead() {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/topology"] = json!("leader");
+    group.annotations["kubesup.dev/restart-budget"] = json!("unlimited");
+    group.grant(ALL_VERBS);
+    group.extend_hook(
+        "run",
+        "test {{svc.me.leader}}-{{cfg.greeting}} != true-old || { echo cannot lead; exit 1; }",
+    );
+    group.extend_hook(
+        "health-check",
+        "test {{svc.me.leader}}-{{cfg.greeting}} != true-old || exit 2",
+    );
+    (0..2).for_each(|number| group.add(number));
+    assert_outcome(&group.wait("150s"), 1, "The group has no leader");
+    group.expect_cause("cannot lead");
+    group.edit("new");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    assert!((0..2).any(|number| group.status(number)["leader"]["is_self"] == true));
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn secret_key_is_renamed_together_with_its_template() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/secrets"] = json!("tls");
+    group.annotations["kubesup.dev/templates"] = json!("demo-config-2");
+    group.annotations["kubesup.dev/strict"] = json!("true");
+    let release = |group: &Group, key: &str| {
+        group.set_secret(&format!("{key} = 'value-of-{key}'"));
+        group.namespace.config_map(
+            "demo-config-2",
+            json!({"auth": format!("{{{{cfg.{key}}}}}")}),
+        );
+    };
+    release(&group, "pass");
+    group.start(2);
+    release(&group, "password");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    group.expect_start(2, "old");
+    for number in 0..3 {
+        assert_eq!(
+            group.kubesup(number).read("config/auth"),
+            "value-of-password"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn status_shows_cause_once_and_first() {
+    let mut group = Group::new(2);
+    group.write_config("greeting = ");
+    group.settle("Failed", "old");
+    group.expect_cause("a.toml");
+
+    group.fail(&["* restart *"]);
+    group.edit("restart");
+    let status = group.expect_cause("cannot reach the database");
+    assert!(status.contains("canary, not ready"), "{status}");
+}
