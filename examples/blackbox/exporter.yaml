@@ -21,6 +21,7 @@ spec:
       labels: {app.kubernetes.io/name: blackbox}
       annotations:
         kubesup.dev/templates: blackbox-templates
+        kubesup.dev/check: /bin/blackbox_exporter --config.check --config.file=/kubesup/svc/blackbox/config/blackbox.yml
         # The response reports a refused reload, so the request needs no reconfigure-confirm.
         kubesup.dev/reconfigure: http://:9115/-/reload
     spec:

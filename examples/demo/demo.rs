@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! demo serve ADDRESS CONFIG_FILE   serve / and /health, and reload the configuration on /reload
+//! demo check CONFIG_FILE           exit with 0 if the configuration is valid
 //! demo get ADDRESS PATH            print the response and exit with 0 on HTTP 200 (replaces curl in hooks)
 //! ```
 //!
@@ -29,8 +30,12 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let outcome = match words.as_slice() {
         ["serve", address, file] => serve(address, file),
+        ["check", file] => read(file).map(drop),
         ["get", address, path] => get(address, path),
-        _ => Err("usage: demo serve ADDRESS CONFIG_FILE | demo get ADDRESS PATH".to_owned()),
+        _ => Err(
+            "usage: demo serve ADDRESS CONFIG_FILE | check CONFIG_FILE | get ADDRESS PATH"
+                .to_owned(),
+        ),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -297,10 +297,21 @@ fn exit_status_3_restarts_once_per_change() {
     }
 }
 
-/// Uses an unmodified program with the ConfigMap from its example.
 #[test]
 #[ignore = "needs the blackbox exporter: run make test-system"]
 fn exporter_reloads_and_rejection_is_recorded() {
+    let without_check = |manifest: &str| manifest.replace("kubesup.dev/check", "unrelated");
+    edit_exporter(without_check, "failed to reload config");
+}
+
+#[test]
+#[ignore = "needs the blackbox exporter: run make test-system"]
+fn exporter_check_rejects_invalid_edit() {
+    edit_exporter(str::to_owned, "Error loading config");
+}
+
+/// Runs an unmodified program with the adapted manifest of its example, and makes a valid and an invalid edit.
+fn edit_exporter(adapt: fn(&str) -> String, error: &str) {
     let top = repository();
     let example = top.join("examples/blackbox");
     let checked = command(&["check", "-f", &example.display().to_string()], &[]);
@@ -308,13 +319,19 @@ fn exporter_reloads_and_rejection_is_recorded() {
     let exporter = network::programs().join("prometheus-blackbox-exporter");
 
     let manifest = std::fs::read_to_string(example.join("exporter.yaml")).expect("the example");
-    let dir = TestDir::new();
-    dir.write("exporter.yaml", &manifest);
     let free = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = free.local_addr().expect("an address").port();
     drop(free);
     let root = tempfile::tempdir().expect("a root");
     let config = root.path().join("svc/demo/config/blackbox.yml");
+    let manifest = adapt(&manifest)
+        .replace("/bin/blackbox_exporter", &exporter.display().to_string())
+        .replace(
+            "/kubesup/svc/blackbox/config/blackbox.yml",
+            &config.display().to_string(),
+        );
+    let dir = TestDir::new();
+    dir.write("exporter.yaml", &manifest);
     let kubesup = Kubesup::builder()
         .manifests(dir.path())
         .flag("--name", "demo")
@@ -337,13 +354,11 @@ fn exporter_reloads_and_rejection_is_recorded() {
     has("timeout: 5s");
     let pid = kubesup.main_pid();
 
-    dir.write("exporter.yaml", &manifest.replace("5s", "7s"));
+    dir.write("exporter.yaml", &manifest.replace(": 5s", ": 7s"));
     has("timeout: 7s");
-    dir.write("exporter.yaml", &manifest.replace("5s", "soon"));
-    changes(&kubesup, "the failed reload is recorded", |changes| {
-        changes[0]["result"]
-            .to_string()
-            .contains("failed to reload config")
+    dir.write("exporter.yaml", &manifest.replace(": 5s", ": soon"));
+    changes(&kubesup, "the error is recorded", |changes| {
+        changes[0]["result"].to_string().contains(error)
     });
     has("timeout: 7s");
     assert_eq!(kubesup.main_pid(), pid);

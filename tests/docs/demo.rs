@@ -86,6 +86,11 @@ fn demo_runs_locally_and_applies_config_map_edits() {
     );
     assert_eq!(kubesup.main_pid(), pid);
 
+    dir.write("config-map.yaml", &edited.replace("Edited", r"Two\nlines"));
+    kubesup.wait_readyz("check hook");
+    let rendered = std::fs::read_to_string(kubesup.file("config/demo.conf"));
+    assert!(rendered.expect("a file").contains("Edited"));
+
     // The program cannot change its port while running, so a port change restarts it.
     let other = Port::reserve();
     dir.write(
