@@ -7,6 +7,7 @@ use kubesup_settings::{Hook, Key, Settings};
 use kubesup_state::ClusterState;
 
 use crate::finding::Finding;
+use crate::rollout;
 use crate::rule::Rule;
 use crate::target::Target;
 
@@ -14,6 +15,10 @@ use crate::target::Target;
 pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
     let settings = target.settings;
     if settings.files.is_empty() || settings.reconfigure.is_some() || settings.once {
+        return None;
+    }
+    // The canary's rule reports the same mistake, and needs a stricter fix.
+    if rollout::rolls_out_files(settings) {
         return None;
     }
     let hooks = target.package()?.hooks;

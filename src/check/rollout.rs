@@ -1,6 +1,6 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
-use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode};
+use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode, Settings};
 
 use crate::finding::Finding;
 use crate::rbac;
@@ -122,24 +122,80 @@ fn no_health_check(target: &Target<'_>) -> Option<Finding> {
     )
 }
 
-/// Warns if the reload does not report whether the program loaded an edit.
+/// Warns if a running program can get an edit without both a check and a confirmed reload.
 fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
     let settings = target.settings;
-    let reports_no_result = matches!(
-        settings.reconfigure,
+    let package = target.package();
+    // `None` means that the image may contain the hook.
+    let has_hook = |hook| package.as_ref().map(|it| it.hooks.contains_key(&hook));
+    let mut gaps = Vec::new();
+    match settings.reconfigure {
+        Some(Reconfigure::Restart) => return None,
         Some(Reconfigure::Signal(_) | Reconfigure::None)
-    );
-    if !reports_no_result || settings.reconfigure_confirm.is_some() {
-        return None;
+            if settings.reconfigure_confirm.is_none() =>
+        {
+            gaps.push(NO_CONFIRMATION);
+        }
+        None if !has_hook(Hook::Reconfigure)? => {
+            // An edit of `config/` restarts the program.
+            if !rolls_out_files(settings) {
+                return None;
+            }
+            if !has_hook(Hook::FileUpdated)? {
+                gaps.push(NO_RELOAD);
+            }
+        }
+        _ => {}
     }
-    let text = "the program does not confirm a reload, so an edit becomes stable only after a container has started \
-                with it; until then, kubesup rollout status --wait exits with status 3";
+    if settings.check.is_none() && has_hook(Hook::Check) == Some(false) {
+        gaps.push(NO_CHECK);
+    }
+    let key = gaps.first()?.key;
+    let (causes, mut fixes): (Vec<_>, Vec<_>) = gaps.iter().map(|gap| (gap.cause, gap.fix)).unzip();
+    fixes.push(
+        "or set kubesup.dev/reconfigure: restart, or run kubectl rollout restart after each edit",
+    );
+    let text = format!(
+        "{}, so an edit becomes stable only after a program has started with it; until then, kubesup rollout status \
+         --wait exits with status 3",
+        causes.join(" and ")
+    );
     Some(
         Finding::new(Rule::RolloutUnconfirmedReload, text)
-            .with_setting(Key::Reconfigure)
-            .with_suggestion(&[
-                "kubesup.dev/reconfigure-confirm: workers   # or output:TEXT",
-                "or reload with a request or a command that reports the result",
-            ]),
+            .with_setting(key)
+            .with_suggestion(&fixes),
     )
 }
+
+/// Returns whether the canary rolls out a ConfigMap of the `files` setting. A task does not outlive its files.
+pub(crate) fn rolls_out_files(settings: &Settings) -> bool {
+    let mut files = settings.files.iter();
+    settings.rollout == RolloutMode::Canary
+        && !settings.once
+        && files.any(|it| it.kind == ObjectKind::ConfigMap)
+}
+
+/// A missing part of the evidence that makes an edit stable without a start.
+struct Gap {
+    key: Key,
+    cause: &'static str,
+    fix: &'static str,
+}
+
+const NO_RELOAD: Gap = Gap {
+    key: Key::Files,
+    cause: "no hook or setting reloads the ConfigMaps of kubesup.dev/files",
+    fix: "add a reload: kubesup.dev/reconfigure, or a file-updated or reconfigure hook",
+};
+
+const NO_CONFIRMATION: Gap = Gap {
+    key: Key::Reconfigure,
+    cause: "the program does not confirm a reload",
+    fix: "add a confirmation: kubesup.dev/reconfigure-confirm: workers   # or output:TEXT",
+};
+
+const NO_CHECK: Gap = Gap {
+    key: Key::Check,
+    cause: "no check tests the new files",
+    fix: "add the program's own configuration test: kubesup.dev/check: COMMAND, or a check hook",
+};

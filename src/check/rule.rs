@@ -82,7 +82,7 @@ rules! {
     SingleReplica "single-replica" Warning "A Deployment has one replica and restarts its program after an edit, so each edit is an outage that a rolling update would avoid";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
-    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout reloads without a confirmation, so an edit becomes stable only after a container has started with it";
+    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a check, a confirmation of its reload, or a reload for a ConfigMap of files, so an edit becomes stable only after a program has started with it";
     // The Pod never starts.
     ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";

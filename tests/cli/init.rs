@@ -241,7 +241,7 @@ fn check_warns_if_edit_restarts_only_replica() {
     );
     assert_check_fails(&dir, "web", &["single-replica", "kubesup.dev/config"]);
     for fix in [
-        "s/# kubesup.dev.reconfigure/kubesup.dev\\/reconfigure/",
+        r"s/# \(kubesup.dev.\(check\|reconfigure\)\)/\1/",
         "/kubesup.dev.config:/d",
     ] {
         succeeds(

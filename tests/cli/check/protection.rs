@@ -61,7 +61,7 @@ fn canary_needs_state_config_map() {
 
 #[test]
 fn canary_warns_if_bad_edit_is_undetectable() {
-    let request = "kubesup.dev/rollout: canary, kubesup.dev/reconfigure: 'http://:80/reload'";
+    let request = "kubesup.dev/rollout: canary, kubesup.dev/check: 'true', kubesup.dev/reconfigure: 'http://:80/reload'";
     let unprobed = workload(3, request) + STATE;
     assert_findings(
         &unprobed,
@@ -88,9 +88,49 @@ fn canary_warns_if_reload_is_unconfirmed() {
     }
 }
 
+/// Returns a group with the canary, these hooks and additional annotations.
+fn canary_with(annotations: &str, names: &[&str]) -> String {
+    let canary = "kubesup.dev/rollout: canary, kubesup.dev/health-check: 'tcp://:80', kubesup.dev/hooks: hooks";
+    workload(3, &format!("{canary}, {annotations}")) + STATE + &hooks(names)
+}
+
+#[test]
+fn canary_warns_if_reload_has_no_check() {
+    let signal = "kubesup.dev/reconfigure: 'signal:HUP', kubesup.dev/reconfigure-confirm: workers";
+    for (annotations, hook) in [
+        (signal, "init"),
+        ("kubesup.dev/reconfigure: 'http://:80/reload'", "init"),
+        ("kubesup.dev/files: hooks", "file-updated"),
+        ("", "reconfigure"),
+    ] {
+        let unchecked = ("rollout-unconfirmed-reload", "kubesup.dev/check");
+        assert_findings(&canary_with(annotations, &[hook]), &[unchecked]);
+        assert_findings(&canary_with(annotations, &[hook, "check"]), &[]);
+        let setting = format!("kubesup.dev/check: 'true', {annotations}");
+        assert_findings(&canary_with(&setting, &[hook]), &[]);
+    }
+}
+
+#[test]
+fn canary_warns_if_files_are_only_written() {
+    let files = "kubesup.dev/files: hooks";
+    let unloaded = ("rollout-unconfirmed-reload", "kubesup.dev/files");
+    assert_findings(&canary_with(files, &["check"]), &[unloaded]);
+    let restart = format!("{files}, kubesup.dev/reconfigure: restart");
+    assert_findings(&canary_with(&restart, &["init"]), &[]);
+
+    let secret = "---\napiVersion: v1\nkind: Secret\nmetadata: {name: tls}\n";
+    let with_secret = |hook| canary_with("kubesup.dev/files: secret/tls", &[hook]) + secret;
+    assert_findings(&with_secret("file-updated"), &[]);
+    assert_findings(
+        &with_secret("init"),
+        &[("files-not-reloaded", "kubesup.dev/files")],
+    );
+}
+
 #[test]
 fn examples_with_replicas_roll_out_edits() {
-    for example in ["demo", "nginx", "redis", "etcd"] {
+    for example in ["demo", "nginx", "haproxy", "redis", "etcd"] {
         let path = repository().join("examples").join(example);
         let path = path.display().to_string();
         let outcome = command(&["check", "-f", &path, "--package", &path], &[]);
