@@ -29,14 +29,14 @@ spec:
         # Exit if the program crashes twice in ten minutes, so that Kubernetes counts a restart and your alerts fire.
         kubesup.dev/restart-budget: 2/10m
 
-        # An edit of a value restarts the program. To reload it instead, set its signal and a text that it prints only
-        # after a successful reload, or use hooks/reconfigure. Try a broken file first: if the program still prints the
-        # text, keep the restart, or kubesup would accept bad edits.
-        # kubesup.dev/reconfigure: signal:HUP
-        # kubesup.dev/reconfigure-confirm: output:TEXT
-
         # To test an edit before the program loads it, set a command, or use hooks/check:
         # kubesup.dev/check: PROGRAM --test /kubesup/svc/{{name}}/config/{{first_template}}
+
+        # An edit of a value restarts the program. To reload it instead, first add the check, or edits do not become
+        # stable. Then set its signal and a text that it prints only after a successful reload, or use
+        # hooks/reconfigure. Try a broken file: if the program still prints the text, keep the restart.
+        # kubesup.dev/reconfigure: signal:HUP
+        # kubesup.dev/reconfigure-confirm: output:TEXT
 
         # If SIGTERM does not stop the program gracefully, set the image's STOPSIGNAL:
         # kubesup.dev/stop-signal: QUIT
