@@ -736,9 +736,8 @@ def wait_for_secret(trial: Trial, text: str) -> None:
 def files_in_secret(trial: Trial) -> None:
     trial.install(filesInSecret=True)
     trial.release_and_wait("good")
-    # The gate does not wait for a Secret, which `empty_secret_with_restart` shows without a race.
-    trial.expect_serving("good")
     trial.expect_gate(Gate.SUCCESS)
+    trial.expect_serving("good")
 
 
 @scenario()
@@ -764,7 +763,7 @@ def wrong_secret(trial: Trial) -> None:
     if trial.way is Way.KUBESUP:
         trial.wait_until("a Pod loads the Secret", trial.disrupted_pods)
         trial.observe(ROLLOUT_TIMEOUT)
-    trial.run_gate()
+    trial.expect_no_gate_success()
     trial.expect(len(trial.disrupted_pods()) <= 1, "at most one Pod is disrupted")
     trial.expect_service("first")
 
@@ -777,8 +776,7 @@ def empty_secret_with_restart(trial: Trial) -> None:
     wait_for_secret(trial, "empty")
     if trial.way is Way.KUBESUP:
         trial.observe(ROLLOUT_TIMEOUT + STABILITY_WINDOW)
-    with trial.expected_failure("the gate ignores a rejected Secret", violation="the gate does not succeed"):
-        trial.expect_no_gate_success()
+    trial.expect_gate(Gate.FAILED, mentions="(?i)secret")
     trial.expect_serving("first")
     trial.expect_same_containers()
 
@@ -813,9 +811,8 @@ def edit_needs_renamed_secret_key(trial: Trial) -> None:
     trial.release_and_wait("first", secret=renamed["secret"])
     if trial.way is Way.KUBESUP:
         trial.wait_until("every Pod rejects the Secret", lambda: trial.pods_that_logged("rejected") == trial.pods())
-    with trial.expected_failure("an edit is checked without its rejected Secret", violation="SUCCESS, not FAILED"):
-        expect_good_edit(trial, **renamed)
-        trial.expect_start(trial.delete_pod(trial.pods()[0]), "good")
+    expect_good_edit(trial, **renamed)
+    trial.expect_start(trial.delete_pod(trial.pods()[0]), "good")
 
 
 # Invalid input
