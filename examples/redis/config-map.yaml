@@ -1,4 +1,4 @@
-# Run `kubectl edit configmap redis-config` to reconfigure Redis without a restart.
+# Run `kubectl edit configmap redis-config` to reconfigure Redis. The README lists the values that need no restart.
 apiVersion: v1
 kind: ConfigMap
 metadata:

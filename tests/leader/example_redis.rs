@@ -1,6 +1,7 @@
 //! Tests `examples/redis` with real Redis servers: killing a member never loses an acknowledged, replicated write.
 
 mod client;
+mod edits;
 mod group;
 
 use std::sync::{Mutex, PoisonError};

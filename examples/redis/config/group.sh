@@ -18,6 +18,11 @@ redis_ok() {
   case $reply in OK*) ;; *) echo "$1 $2: $reply" >&2; return 1 ;; esac
 }
 
+# Prints the part of redis.conf that only a start can load. Omits comments, and the values that hooks/reconfigure sets.
+startup_settings() {
+  sed -E '/^(#|$)/d; s/^(maxmemory|maxmemory-policy|save|min-replicas-to-write) .*/\1/' {{pkg.svc_config_path}}/redis.conf
+}
+
 # Prints a replication position as one number. The high bits are the term of the last leader whose writes are in the
 # data. The low bits are the replication offset. The term takes precedence, because a partitioned leader can have a
 # higher offset from writes that were never replicated.

@@ -19,7 +19,7 @@ use crate::support::kubesup::Kubesup;
 use crate::support::namespace::Namespace;
 use crate::support::network::path;
 use crate::support::package::TestDir;
-use crate::support::{block_on, repository, wait_for};
+use crate::support::{SETUP_TIMEOUT, block_on, repository, wait_for};
 
 pub const MEMBERS: u8 = 3;
 const TERM: i32 = 15;
@@ -62,6 +62,7 @@ pub struct Group {
     pub namespace: Namespace<'static>,
     /// A copy of the example.
     package: TestDir,
+    adapt_pod: fn(&mut Value),
     members: Vec<Option<Member>>,
 }
 
@@ -105,6 +106,35 @@ impl Group {
 
     /// Like `start`, but adds files to the package. Each file is a path and its content.
     pub fn start_with(files: &[(&str, &str)]) -> Group {
+        Group::create(files, |_| {})
+    }
+
+    /// Like `start_with`, but lets rollouts complete. Waits until the first revision is stable.
+    pub fn start_for_edits(files: &[(&str, &str)]) -> Group {
+        let group = Group::create(files, |pod| {
+            pod["metadata"]["annotations"]["kubesup.dev/stability-window"] = json!("3s");
+            // No kubelet reports the probe's result, and no controller removes an endpoint.
+            pod["spec"]["containers"][0]["readinessProbe"] = Value::Null;
+            pod["metadata"]["annotations"]["kubesup.dev/drain-timeout"] = json!("0s");
+        });
+        group.wait_for_phase("Complete");
+        group
+    }
+
+    /// Waits until every member reports this phase of the rollout.
+    pub fn wait_for_phase(&self, phase: &str) {
+        let sample = format!("kubesup_rollout_phase{{phase=\"{phase}\"}} 1");
+        let reports = |number| self.kubesup(number).get("/metrics").1.contains(&sample);
+        wait_for(phase, SETUP_TIMEOUT, || {
+            if (0..MEMBERS).all(reports) {
+                Ok(())
+            } else {
+                Err(self.logs("another phase"))
+            }
+        });
+    }
+
+    fn create(files: &[(&str, &str)], adapt_pod: fn(&mut Value)) -> Group {
         let package = TestDir::copy_of(&example());
         for (path, text) in files {
             package.write(path, text);
@@ -127,6 +157,7 @@ impl Group {
         let mut group = Group {
             namespace,
             package,
+            adapt_pod,
             members: (0..MEMBERS).map(|_| volume()).collect(),
         };
         for number in 0..MEMBERS {
@@ -154,8 +185,9 @@ impl Group {
         spec["hostname"] = json!(name(number));
         spec["subdomain"] = json!("redis");
         spec["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
-        self.namespace
-            .put::<Pod>(json!({"metadata": metadata, "spec": spec}));
+        let mut pod = json!({"metadata": metadata, "spec": spec});
+        (self.adapt_pod)(&mut pod);
+        self.namespace.put::<Pod>(pod);
         self.namespace.address(&name(number), &address(number));
     }
 
