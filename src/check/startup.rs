@@ -5,6 +5,7 @@ use kubesup_render::package::error::{DirectoryError, DirectoryWarning};
 use kubesup_render::package::shebang::shebang;
 use kubesup_render::package::{Package, binds};
 use kubesup_render::renderer::{RenderedConfig, Renderer};
+use kubesup_render::roles::Roles;
 use kubesup_render::template::undefined::UnknownValues;
 use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Key;
@@ -131,7 +132,7 @@ fn render(
     let mut renderer = Renderer::allowing(unknown);
     let result = match target.completeness {
         Completeness::Complete => renderer
-            .make(state, base, &settings, target.paths)
+            .make_for(Roles::All, state, base, &settings, target.paths)
             .map(|config| rendered(target, state, &config, unknown)),
         // A template can need values from the image.
         Completeness::Partial => renderer

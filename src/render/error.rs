@@ -108,6 +108,14 @@ impl ConfigErrors {
         &self.errors
     }
 
+    /// Starts each message with the condition under which the error occurs, such as `without a leader`.
+    pub(crate) fn under_condition(mut self, condition: impl fmt::Display) -> ConfigErrors {
+        for error in &mut self.errors {
+            error.message = format!("{condition}, {}", error.message);
+        }
+        self
+    }
+
     /// Adds the errors from another list.
     pub fn append(&mut self, other: ConfigErrors) {
         self.errors.extend(other.errors);

@@ -4,9 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kubesup_settings::Files;
-use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
+use kubesup_settings::{Files, Settings, Topology};
 use kubesup_state::ClusterState;
 
 use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
@@ -16,6 +15,7 @@ use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, environment, layers, links, overlay, service_files,
 };
+use crate::roles::{self, Roles};
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue, UnknownValues};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
 use crate::warning::RenderWarning;
@@ -110,6 +110,18 @@ impl Renderer {
         settings: &Settings,
         paths: &Paths,
     ) -> Result<RenderedConfig, ConfigErrors> {
+        self.make_for(Roles::Current, state, base, settings, paths)
+    }
+
+    /// Renders like [`Renderer::make`], and also reports the errors and the undefined values of these roles.
+    pub fn make_for(
+        &mut self,
+        roles: Roles,
+        state: &ClusterState,
+        base: &Package,
+        settings: &Settings,
+        paths: &Paths,
+    ) -> Result<RenderedConfig, ConfigErrors> {
         let package = effective_package(base, state, settings)?;
         if package.run().is_none() {
             return Err(ConfigErrors::of(
@@ -147,7 +159,16 @@ impl Renderer {
         // kubesup cannot determine which variables `envFrom` took from a Secret.
         secret_paths.in_context =
             named.env || (named.files && state.inputs.secret_files().next().is_some());
-        let (files, references) = parsed.render(&input, &secret_paths, &limits)?;
+        let in_roles = match roles {
+            Roles::All => parsed.validate_roles(&input, &secret_paths, &limits)?,
+            Roles::Current => Vec::new(),
+        };
+        let (files, mut references) = parsed.render(&input, &secret_paths, &limits)?;
+        for reference in in_roles {
+            if !references.contains(&reference) {
+                references.push(reference);
+            }
+        }
         let dangling_links = links::check(&settings.links, &files, &state.inputs.files);
         if !dangling_links.is_empty() {
             return Err(ConfigErrors::of(Kind::Link, dangling_links));
@@ -333,6 +354,25 @@ impl Renderer {
 }
 
 impl Parsed {
+    /// Renders the templates in every role of a leader election, and returns their undefined values.
+    fn validate_roles(
+        &self,
+        input: &context::Input<'_>,
+        secret_paths: &SecretPaths,
+        limits: &Limits,
+    ) -> Result<Vec<UndefinedRef>, ConfigErrors> {
+        let reach = self.templates.reach();
+        if input.settings.topology != Topology::Leader || !(reach.svc || reach.kube) {
+            return Ok(Vec::new());
+        }
+        let references = roles::render_each(input.state, input.package, |state| {
+            let input = context::Input { state, ..*input };
+            let (_, references) = self.render(&input, secret_paths, limits)?;
+            Ok(references)
+        })?;
+        Ok(references.concat())
+    }
+
     /// Renders all templates, including those of the `install` hook.
     fn render(
         &self,

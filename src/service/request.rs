@@ -7,6 +7,7 @@ use std::sync::Arc;
 use kubesup_render::error::ConfigErrors;
 use kubesup_render::package::BasePackage;
 use kubesup_render::renderer::{RenderedConfig, Renderer, ReplicaUse};
+use kubesup_render::roles::Roles;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_state::{BoundLeader, ClusterState, Replicas};
@@ -24,6 +25,8 @@ pub struct RenderRequest {
     pub paths: Paths,
     /// The purpose of the render.
     pub purpose: Purpose,
+    /// The roles in which the templates must render.
+    pub roles: Roles,
 }
 
 /// The result of a render request.
@@ -59,6 +62,7 @@ impl RenderRequest {
             settings,
             paths,
             purpose,
+            roles,
         } = self;
         let base = match base {
             Ok(base) => base,
@@ -91,7 +95,7 @@ impl RenderRequest {
             may_wait && (lacks_replicas || (reads_leaders == Some(true) && has_unread_leader()));
         RenderResult {
             config: (!waits).then(|| {
-                let config = renderer.make(cluster_state, base, settings, paths)?;
+                let config = renderer.make_for(*roles, cluster_state, base, settings, paths)?;
                 match purpose {
                     Purpose::Change | Purpose::Terminating => {
                         renderer.stage(config, cluster_state, settings, paths)

@@ -6,8 +6,10 @@ use super::group::{Group, Member, Timing, name};
 use crate::support::package::TestDir;
 use crate::support::wait_until;
 
-/// Like the group's `ROLE` template, but fails to render on the leader if `cfg.barred` is true.
-const ROLE: &str = "{{#if kube.leader.is_self}}{{#if cfg.barred}}{{required \"it is barred\" cfg.nothing}}{{/if}}leads {{kube.leader.term}}\
+/// Like the group's `ROLE` template, but fails to render on the leader if `cfg.barred` is true. The error depends on
+/// the real Lease, so the validation of a new revision does not find it.
+const ROLE: &str = "{{#if kube.leader.is_self}}{{#if cfg.barred}}{{#unless (eq kube.leader.acquire_version \"1\")}}\
+    {{required \"it is barred\" cfg.nothing}}{{/unless}}{{/if}}leads {{kube.leader.term}}\
     {{else}}follows{{/if}}";
 
 /// Starts a member whose promotion fails while its `user.toml` sets `barred`.

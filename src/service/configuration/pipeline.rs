@@ -6,6 +6,7 @@ use std::time::Duration;
 use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files, action};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::renderer::RenderedConfig;
+use kubesup_render::roles::Roles;
 use kubesup_settings::Hook;
 use kubesup_state::ClusterState;
 
@@ -60,6 +61,11 @@ impl Configuration {
             settings: Arc::clone(self.current.settings()),
             paths: self.current.paths(),
             purpose,
+            // An error in another role must never block a promotion, a demotion or new endpoints.
+            roles: match candidate {
+                Some(_) => Roles::All,
+                None => Roles::Current,
+            },
         };
         let update = DiskUpdate {
             purpose,

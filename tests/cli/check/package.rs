@@ -186,3 +186,47 @@ fn missing_link_target_names_annotation() {
         ["configuration: all.yaml, StatefulSet default/demo, kubesup.dev/link"]
     );
 }
+
+#[test]
+fn leader_topology_is_checked_in_every_role() {
+    let guarded = "{{#if svc.leader}}{{svc.leader.sys.ip}} {{svc.leader.cfg.port}} {{kube.leader.term}}{{/if}}";
+    let leader = "{{#if svc.me.leader}}{{cfg.typo}}{{/if}}";
+    let follower = "{{#if svc.leader}}{{#if svc.me.follower}}{{cfg.typo}}{{/if}}{{/if}}";
+    for (strict, text, expected) in [
+        (true, guarded, None),
+        (
+            true,
+            "{{#with svc.leader}}{{cfg.[named-port]}}{{else}}none{{/with}}",
+            None,
+        ),
+        (true, leader, Some("as the leader, cannot render")),
+        (true, follower, Some("as a follower, cannot render")),
+        (
+            true,
+            "{{svc.leader.sys.ip}}",
+            Some("without a leader, cannot render"),
+        ),
+        (true, "{{svc.typo}}", Some("\"cannot render")),
+        (false, leader, Some("{{cfg.typo}} is not defined")),
+        (false, "{{svc.leader.sys.ip}} {{svc.leader.cfg.port}}", None),
+    ] {
+        let settings = format!("kubesup.dev/topology: leader, kubesup.dev/strict: '{strict}'");
+        let dir = package(
+            &annotated(&settings),
+            "config/app.conf",
+            &format!("a\n{text}"),
+        );
+        let mut found = findings_in(&dir);
+        found.retain(|finding| finding.ends_with("config/app.conf, 2"));
+        let report = check_in(&dir, &["--format", "json"]).stdout;
+        assert_eq!(
+            found.len(),
+            usize::from(expected.is_some()),
+            "{text}: {report}"
+        );
+        assert!(
+            expected.is_none_or(|it| report.contains(it)),
+            "{text}: {report}"
+        );
+    }
+}
