@@ -168,9 +168,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
         health: (health, &HEALTH),
         up: snapshot.status.pid.is_some(),
         members,
-        own_term: leader
-            .filter(|leader| leader.is_self)
-            .map(|leader| leader.term),
+        is_promoted: snapshot.is_promoted,
         term: leader.map(|leader| leader.term),
         generation: service.map_or(0, |service| service.generation),
         revisions: revision_states(snapshot.revision_states()),

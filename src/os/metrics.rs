@@ -100,8 +100,8 @@ pub struct GaugeValues<'a> {
     pub up: bool,
     /// The number of members in each state.
     pub members: [(&'static str, usize); 3],
-    /// The term, if this member is the leader.
-    pub own_term: Option<u64>,
+    /// Whether this member is the leader, and its program is promoted.
+    pub is_promoted: bool,
     /// The term of the known leader.
     pub term: Option<u64>,
     /// The number of accepted configurations.
@@ -207,7 +207,7 @@ impl Metrics {
             health: new.add("kubesup_health", "1 for the result of the last health check, 0 for the other results", &["health"], Family::default()),
             main_process_up: new.add("kubesup_main_process_up", "1 if the main process is running, otherwise 0", &[], Gauge::default()),
             members: new.add("kubesup_members", "Number of service group members by state, including this member", &["state"], Family::default()),
-            leader: new.add("kubesup_leader", "1 if this member is the leader, otherwise 0", &[], Gauge::default()),
+            leader: new.add("kubesup_leader", "1 if this member is the leader and its program is promoted, otherwise 0", &[], Gauge::default()),
             leader_term: new.add("kubesup_leader_term", "Term of the current leader, or 0 if no leader is known", &[], Gauge::default()),
             leader_changes: new.add("kubesup_leader_changes_total", "Number of leadership changes observed by this member: acquired, stepped_down, lost (not renewed in \
              time, or acquired by another member) or new_leader (another member became the leader)", &["change"], Family::default()),
@@ -348,7 +348,7 @@ impl Metrics {
         }
         let number =
             |term: Option<u64>| i64::try_from(term.unwrap_or_default()).unwrap_or(i64::MAX);
-        self.leader.set(i64::from(values.own_term.is_some()));
+        self.leader.set(i64::from(values.is_promoted));
         self.leader_term.set(number(values.term));
         self.generation
             .set(i64::try_from(values.generation).unwrap_or(i64::MAX));

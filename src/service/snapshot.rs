@@ -38,6 +38,8 @@ pub struct Snapshot {
     pub history: Arc<History>,
     /// The value for this Pod's role label, or `None` if kubesup does not manage the label.
     pub role: Option<Role>,
+    /// Whether this member is the leader, and its program has loaded that role.
+    pub is_promoted: bool,
     /// Why the last run of the `suitability` hook reported no value.
     pub suitability_error: Option<SuitabilityError>,
     /// The latest, written, loaded and stable revisions.
@@ -123,6 +125,7 @@ impl Snapshot {
             && self.health_output == other.health_output
             && self.status == other.status
             && self.role == other.role
+            && self.is_promoted == other.is_promoted
             && self.suitability_error == other.suitability_error
             && self.rollout.as_ref().map(Arc::as_ptr) == other.rollout.as_ref().map(Arc::as_ptr)
             && self.config_errors == other.config_errors

@@ -224,9 +224,12 @@ fn leadership_changes_are_recorded_as_events() {
             ["acquired", 8]
         ])
     );
-    let metrics = kubesup.get("/metrics").1;
+    let metrics = wait_until(
+        "the program is promoted",
+        || kubesup.get("/metrics").1,
+        |metrics| metrics.contains("\nkubesup_leader 1\n"),
+    );
     for line in [
-        "kubesup_leader 1",
         "kubesup_leader_term 8",
         "kubesup_leader_changes_total{change=\"acquired\"} 2",
         "kubesup_leader_changes_total{change=\"lost\"} 1",

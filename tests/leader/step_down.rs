@@ -8,6 +8,7 @@ use serde_json::json;
 use super::group::{Group, KILL, Member, TERM, Timing};
 use super::journal::{Entry, now};
 use crate::support::kubesup::signal_process;
+use crate::support::wait_until;
 
 /// The maximum time from a release to the next promotion. Without a release, the Lease would last at least 10 s more.
 const SOON: Duration = Duration::from_millis(1500);
@@ -110,4 +111,21 @@ fn critical_health_for_15s_causes_step_down() {
         "{entries:#?}"
     );
     group.assert_terms();
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn refused_promotion_does_not_count_as_leader_in_metrics() {
+    let group = Group::new(Timing::Defaults);
+    group.hook("reconfigure", "grep follows {{pkg.svc_config_path}}/role\n");
+    let members = group.members(2);
+    let metrics = |member: usize, line: &str| {
+        let read = || members[member].kubesup.get("/metrics").1;
+        wait_until(line, read, |text| text.lines().any(|it| it == line))
+    };
+    metrics(0, "kubesup_leader 1");
+    group.edit(&json!({"metadata": {"annotations": {"kubesup.dev/transfer": "1"}}}));
+    members[1].kubesup.wait_readyz("[-]config failed");
+    let text = metrics(1, "kubesup_leader_term 2");
+    assert!(text.contains("\nkubesup_leader 0\n"), "{text}");
 }

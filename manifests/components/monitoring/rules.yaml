@@ -72,16 +72,19 @@ spec:
             description: The program keeps running, but may miss configuration and membership changes.
             runbook_url: docs/how-to/alerts.md#kubesupwatchstale
         - alert: KubesupNoLeader
+          # The average ignores a leader that fails soon after each promotion.
           expr: |-
-            max by (namespace, service_group, peers) (
-              kubesup_readiness_check{check="leader"}
-              * on (namespace, pod, container) group_left (service_group, peers) kubesup_service_info
-            ) == 0
+            avg_over_time(
+              max by (namespace, service_group, peers) (
+                (kubesup_leader * kubesup_ready and ignoring (check) kubesup_readiness_check{check="leader"})
+                * on (namespace, pod, container) group_left (service_group, peers) kubesup_service_info
+              )[2m:10s]
+            ) < 0.5
           for: 2m
           labels: {severity: critical}
           annotations:
             summary: "No leader for {{ $labels.service_group }} in {{ $labels.namespace }}"
-            description: No member has reported a leader for two minutes. Check /readyz?verbose on each Pod.
+            description: No member has stayed promoted and ready for two minutes. Check /readyz?verbose on each Pod.
             runbook_url: docs/how-to/alerts.md#kubesupnoleader
         - alert: KubesupMultipleLeaders
           expr: |-

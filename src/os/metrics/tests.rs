@@ -23,7 +23,7 @@ fn initial_values() -> GaugeValues<'static> {
         health: ("ok", &["ok"]),
         up: false,
         members: [("ready", 0), ("not_ready", 0), ("terminating", 0)],
-        own_term: None,
+        is_promoted: false,
         term: None,
         generation: 0,
         revisions: STATES.map(|step| (step, None)),
@@ -54,7 +54,7 @@ fn text() -> String {
         health: ("ok", &["ok", "critical"]),
         up: true,
         members: [("ready", 3), ("not_ready", 1), ("terminating", 0)],
-        own_term: Some(3),
+        is_promoted: true,
         term: Some(3),
         generation: 4,
         revisions: [

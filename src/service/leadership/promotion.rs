@@ -52,7 +52,7 @@ impl Leadership {
     }
 
     /// Returns when the program was promoted, if it is the leader now.
-    pub(super) fn promoted_at(&self) -> Option<Duration> {
+    pub(crate) fn promoted_at(&self) -> Option<Duration> {
         let (term, at) = self.promoted?;
         (self.leader_term()?.0 == term).then_some(at)
     }

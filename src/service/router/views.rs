@@ -102,6 +102,7 @@ impl Service {
             status: self.lifecycle.status(),
             history: self.recorder.published(),
             role: self.role(),
+            is_promoted: self.leadership.promoted_at().is_some(),
             suitability_error: self.suitability.error().cloned(),
             rollout: self.rollout.status().cloned(),
             revisions,

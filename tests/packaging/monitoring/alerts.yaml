@@ -179,6 +179,12 @@ tests:
         values: 1x4 0x6 1x10
       - series: kubesup_leader{namespace="shop", pod="db-1", container="db"}
         values: 0x14 1x6
+      - series: kubesup_ready{namespace="shop", pod="db-0", container="db"}
+        values: 1x20
+      - series: kubesup_ready{namespace="shop", pod="db-1", container="db"}
+        values: 1x20
+      - series: kubesup_ready{namespace="shop", pod="other-0", container="db"}
+        values: 1x20
     alert_rule_test:
       - {eval_time: 4m, alertname: KubesupNoLeader}
       - eval_time: 9m
@@ -187,7 +193,7 @@ tests:
           - exp_labels: {severity: critical, namespace: shop, service_group: db.default, peers: db-peers}
             exp_annotations:
               summary: No leader for db.default in shop
-              description: No member has reported a leader for two minutes. Check /readyz?verbose on each Pod.
+              description: No member has stayed promoted and ready for two minutes. Check /readyz?verbose on each Pod.
               runbook_url: docs/how-to/alerts.md#kubesupnoleader
       - {eval_time: 13m, alertname: KubesupMultipleLeaders}
       - eval_time: 19m
@@ -198,3 +204,57 @@ tests:
               summary: 2 members report leadership of db.default in shop
               description: The overlap has lasted two minutes, which is too long to result from scrape timing.
               runbook_url: docs/how-to/alerts.md#kubesupmultipleleaders
+  - name: Lease has a holder, but no promotion lasts
+    interval: 30s
+    input_series:
+      - series: kubesup_service_info{namespace="shop", pod="refused", container="db", service_group="db.default", peers="refused"}
+        values: 1x20
+      - series: kubesup_leader{namespace="shop", pod="refused", container="db"}
+        values: 0x20
+      - series: kubesup_ready{namespace="shop", pod="refused", container="db"}
+        values: 1x20
+      - series: kubesup_readiness_check{namespace="shop", pod="refused", container="db", check="leader"}
+        values: 1x20
+      - series: kubesup_service_info{namespace="shop", pod="brief", container="db", service_group="db.default", peers="brief"}
+        values: 1x20
+      - series: kubesup_leader{namespace="shop", pod="brief", container="db"}
+        values: 0 0 0 1 0 0 0 1 0 0 0 1 0 0 0 1 0
+      - series: kubesup_ready{namespace="shop", pod="brief", container="db"}
+        values: 1x20
+      - series: kubesup_readiness_check{namespace="shop", pod="brief", container="db", check="leader"}
+        values: 1x20
+      - series: kubesup_service_info{namespace="shop", pod="down", container="db", service_group="db.default", peers="down"}
+        values: 1x20
+      - series: kubesup_leader{namespace="shop", pod="down", container="db"}
+        values: 1x20
+      - series: kubesup_ready{namespace="shop", pod="down", container="db"}
+        values: 0x20
+      - series: kubesup_readiness_check{namespace="shop", pod="down", container="db", check="leader"}
+        values: 1x20
+      - series: kubesup_service_info{namespace="shop", pod="failover", container="db", service_group="db.default", peers="failover"}
+        values: 1x20
+      - series: kubesup_leader{namespace="shop", pod="failover", container="db"}
+        values: 1x9 0 0 1x9
+      - series: kubesup_ready{namespace="shop", pod="failover", container="db"}
+        values: 1x20
+      - series: kubesup_readiness_check{namespace="shop", pod="failover", container="db", check="leader"}
+        values: 1x20
+      - series: kubesup_service_info{namespace="shop", pod="standalone", container="db", service_group="db.default", peers="standalone"}
+        values: 1x20
+      - series: kubesup_leader{namespace="shop", pod="standalone", container="db"}
+        values: 0x20
+      - series: kubesup_ready{namespace="shop", pod="standalone", container="db"}
+        values: 1x20
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: KubesupNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: shop, service_group: db.default, peers: refused}
+            exp_annotations: &no-leader
+              summary: No leader for db.default in shop
+              description: No member has stayed promoted and ready for two minutes. Check /readyz?verbose on each Pod.
+              runbook_url: docs/how-to/alerts.md#kubesupnoleader
+          - exp_labels: {severity: critical, namespace: shop, service_group: db.default, peers: brief}
+            exp_annotations: *no-leader
+          - exp_labels: {severity: critical, namespace: shop, service_group: db.default, peers: down}
+            exp_annotations: *no-leader
