@@ -1,6 +1,6 @@
-//! Serves `/v1/history`: parses the query and returns matching changes, newest first. Never includes configuration
-//! values.
+//! Serves `/v1/history`: parses the query and returns matching changes, newest first.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use kubesup_service::history::{Change, ChangeAction, History};
@@ -9,6 +9,26 @@ use kubesup_settings::duration;
 use kubesup_settings::printable;
 use serde::Deserialize as _;
 use serde::de::value::{Error as Unknown, StrDeserializer};
+
+/// Whether a client gets the old and new values in history entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ChangeDetail {
+    Keys,
+    Values,
+}
+
+impl ChangeDetail {
+    /// Returns the part of an entry that the client may read.
+    pub(super) fn view(self, change: &Change) -> Cow<'_, Change> {
+        let mut change = Cow::Borrowed(change);
+        if self == ChangeDetail::Keys && change.has_values() {
+            for difference in &mut change.to_mut().changed {
+                difference.diff.clear();
+            }
+        }
+        change
+    }
+}
 
 /// A filter for history entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,11 +92,15 @@ impl HistoryQuery {
     }
 
     /// Returns the response with the matching entries.
-    pub(super) fn body<'a>(&self, history: &'a History) -> HistoryBody<&'a Change> {
+    pub(super) fn body<'a>(
+        &self,
+        history: &'a History,
+        detail: ChangeDetail,
+    ) -> HistoryBody<Cow<'a, Change>> {
         let changes = history.changes().rev().map(Arc::as_ref);
         let changes = changes.filter(|change| self.includes(change));
         HistoryBody {
-            changes: changes.take(self.limit).collect(),
+            changes: changes.take(self.limit).map(|it| detail.view(it)).collect(),
         }
     }
 

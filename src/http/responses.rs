@@ -17,7 +17,7 @@ use super::auth::{Access, Detail};
 use super::census::Census;
 use super::connection_limit::ConnectionLimits;
 use super::health::{self, HealthKey};
-use super::history::HistoryQuery;
+use super::history::{ChangeDetail, HistoryQuery};
 use super::members::{self, MembersBody};
 use super::reply::{HttpResponse, json, json_for};
 use super::response_cache::CachedResponse;
@@ -144,6 +144,15 @@ impl Responses {
         audience == Audience::Trusted && !self.is_redacted()
     }
 
+    /// Returns how much of a history entry this audience gets.
+    pub(super) fn change_detail(&self, audience: Audience) -> ChangeDetail {
+        if self.shows_values(audience) {
+            ChangeDetail::Values
+        } else {
+            ChangeDetail::Keys
+        }
+    }
+
     /// Returns the level of detail for this request on an unauthenticated path.
     pub(super) fn detail_for(&self, headers: &HeaderMap) -> Detail {
         let access = self.access.as_ref();
@@ -193,7 +202,7 @@ impl Responses {
         let history = self.streams.history();
         let revision = history.sequence();
         let build = || {
-            let body = HistoryQuery::default().body(&history);
+            let body = HistoryQuery::default().body(&history, self.change_detail(audience));
             (revision, json_for(audience, &body).into())
         };
         self.cache()
@@ -225,7 +234,12 @@ impl Responses {
     /// Returns the filtered history. The result is not cached, because even the full history takes only 1 to 2 ms to
     /// build.
     pub(super) fn filtered_history(&self, filter: &HistoryQuery, audience: Audience) -> Bytes {
-        json_for(audience, &filter.body(&self.streams.history())).into()
+        let history = self.streams.history();
+        json_for(
+            audience,
+            &filter.body(&history, self.change_detail(audience)),
+        )
+        .into()
     }
 
     /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.

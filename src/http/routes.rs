@@ -238,7 +238,9 @@ async fn follow(
     Client(audience): Client,
     headers: HeaderMap,
 ) -> HttpResponse {
-    responses.streams.open(&headers, audience)
+    responses
+        .streams
+        .open(&headers, audience, responses.change_detail(audience))
 }
 
 /// The percent-decoded service group segments of a path, or an error if they are not UTF-8.

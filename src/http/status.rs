@@ -1,6 +1,7 @@
 //! Builds the `/v1/status` response: readiness, revisions, watches and recent changes. Never includes configuration
 //! values.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use kubesup_service::status_body::{
 use kubesup_settings::truncate;
 use kubesup_state::Leader;
 
+use super::history::ChangeDetail;
 use super::readiness::{self, Requirement};
 
 /// A callback that returns the freshness of the watches. Ages change continuously, so they are computed on request.
@@ -94,7 +96,7 @@ pub(super) fn body(
     snapshot: &Snapshot,
     watches: Vec<WatchAge>,
     started_at: u64,
-) -> StatusBody<&Change> {
+) -> StatusBody<Cow<'_, Change>> {
     let checks = readiness::checks(snapshot);
     let status = &snapshot.status;
     let service = snapshot.config.as_deref();
@@ -180,7 +182,7 @@ pub(super) fn body(
         last_changes: snapshot
             .history
             .newest(RECENT_CHANGES, RECENT_CHANGES_BYTES)
-            .map(|change| &**change)
+            .map(|change| ChangeDetail::Keys.view(change))
             .collect(),
     }
 }

@@ -18,6 +18,7 @@ use kubesup_settings::private::Audience;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::connection_limit::ConnectionLimits;
+use super::history::ChangeDetail;
 use super::reply;
 
 /// The path of the endpoint.
@@ -64,7 +65,12 @@ impl Streams {
     }
 
     /// Opens a stream that starts now, or after the client's `Last-Event-ID`.
-    pub(super) fn open(&self, headers: &HeaderMap, audience: Audience) -> Response {
+    pub(super) fn open(
+        &self,
+        headers: &HeaderMap,
+        audience: Audience,
+        detail: ChangeDetail,
+    ) -> Response {
         let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
             let problem = format!(
                 "too many watch clients (limit {}); retry later",
@@ -88,7 +94,7 @@ impl Streams {
             _slot: slot,
             _client: self.metrics.stream_client(),
         };
-        Sse::new(follower.events(audience))
+        Sse::new(follower.events(audience, detail))
             .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
             .into_response()
     }
@@ -105,10 +111,14 @@ struct Follower {
 }
 
 impl Follower {
-    fn events(self, audience: Audience) -> impl Stream<Item = Result<Event, Infallible>> {
+    fn events(
+        self,
+        audience: Audience,
+        detail: ChangeDetail,
+    ) -> impl Stream<Item = Result<Event, Infallible>> {
         futures::stream::unfold(self, move |mut follower| async move {
             let change = follower.next().await?;
-            let data = reply::json_for(audience, &*change);
+            let data = reply::json_for(audience, &detail.view(&change));
             let event = Event::default()
                 .event("change")
                 .id(change.sequence.to_string())

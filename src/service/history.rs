@@ -3,6 +3,7 @@
 //! The history only records renders and lifecycle steps. It never influences a decision.
 
 pub(crate) mod change;
+mod diff;
 pub(crate) mod difference;
 pub mod leadership;
 mod limits;

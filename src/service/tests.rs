@@ -487,6 +487,7 @@ fn history_title_names_changed_objects() {
             object: (*object).to_owned(),
             key: None,
             change: Kind::Changed,
+            diff: Vec::new(),
             is_user_edit: true,
         };
         title(&objects.iter().map(difference).collect::<Vec<_>>())

@@ -79,9 +79,9 @@ fn edit_records_object_key_action_hook_and_result() {
     assert_eq!(edit["hooks"][0]["hook"], "reconfigure");
     assert_eq!(edit["hooks"][0]["exit_code"], 0);
     assert!(edit["hooks"][0]["duration_ms"].is_u64());
-    assert!(
-        !edit.to_string().contains("geheim"),
-        "no value is shown: {edit}"
+    assert_eq!(
+        edit["changed"][0]["diff"],
+        json!(["-1: greeting = \"hello\"", "+1: greeting = \"geheim\""])
     );
 
     configure(&dir, "bad\\q");

@@ -351,3 +351,55 @@ fn localhost_client_with_foreign_host_gets_no_output() {
         );
     }
 }
+
+#[test]
+fn history_shows_config_map_values_only_to_trusted_clients() {
+    let dir = demo_package();
+    let configure = |age: &str| {
+        let annotations = json!({
+            "kubesup.dev/config": "demo", "kubesup.dev/secrets": "demo", "kubesup.dev/files": "secret/demo",
+        });
+        let objects = [
+            json!({"kind": "ConfigMap", "metadata": {"name": "demo"}, "data": {"greeting": format!("{age}-value")}}),
+            json!({"kind": "Secret", "metadata": {"name": "demo"}, "stringData": {"greeting": format!("{MARKER}-{age}")}}),
+            json!({"kind": "Pod", "metadata": {"name": POD, "annotations": annotations}, "spec": {"containers": [{"name": "demo"}]}}),
+        ];
+        dir.write(
+            "demo.yaml",
+            &objects.map(|it| it.to_string()).join("\n---\n"),
+        );
+    };
+    configure("old");
+    let builder = || {
+        Kubesup::builder()
+            .manifests(dir.path())
+            .flag("--name", "demo")
+    };
+    let kubesup = builder().start();
+    let redacted = builder().env("HAB_FEAT_REDACT_HTTP", "1").start();
+    kubesup.wait_ready();
+    redacted.wait_ready();
+    configure("new");
+    for kubesup in [&kubesup, &redacted] {
+        let history = || kubesup.get("/v1/history").1;
+        wait_until("both edits are recorded", history, |text| {
+            text.matches(r#""change":"changed""#).count() >= 3
+        });
+    }
+    let history = kubesup.run_subcommand(&["history"]).stdout;
+    assert!(
+        history.contains(" -1: old-value\n") && history.contains(" +1: new-value\n"),
+        "{history}"
+    );
+    assert!(!history.contains(MARKER), "{history}");
+    let mut others = neighbor_responses(&kubesup);
+    others.extend(QUOTING.map(|path| get_from([127, 0, 0, 1], "localhost", &redacted, path, "")));
+    for text in others {
+        assert!(
+            !["old-value", "new-value", MARKER]
+                .iter()
+                .any(|it| text.contains(it)),
+            "{text}"
+        );
+    }
+}

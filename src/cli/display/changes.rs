@@ -105,6 +105,9 @@ pub fn lines(change: &Change, pod: Option<&str>, color: ColorMode) -> String {
             Some(key) => add(&name(difference.change), &format!("{object}, {key}")),
             None => add(&name(difference.change), object),
         }
+        for line in &difference.diff {
+            add("", line);
+        }
     }
     if !change.files.is_empty() {
         add("files", &change.files.join(", "));
@@ -161,7 +164,7 @@ mod tests {
     fn change() -> Change {
         parse(&json!({
             "id": 7, "sequence": 12, "last_seen_at": 1_764_000_000, "cause": "configuration changed",
-            "changed": [{"object": "ConfigMap shop/demo", "key": "app.toml", "change": "changed"}],
+            "changed": [{"object": "ConfigMap shop/demo", "key": "app.toml", "change": "changed", "diff": ["-1: a = 1", "+1: a = 2"]}],
             "files": ["config/app.conf"], "revision": "3f9ac0ffee12", "leadership": null, "action": "reconfigure", "reason": null,
             "hooks": [{"hook": "reconfigure", "pid": 42, "started_at": 1, "exit_code": 4, "duration_ms": 31, "output": ["no\u{1b}[2J"]}],
             "result": {"state": "failed", "errors": ["the reload failed with status 4"]},
@@ -174,6 +177,8 @@ mod tests {
         2025-11-24T16:00:00Z  demo-0  reconfigure (failed): configuration changed
             revision  3f9ac0ffee12
             changed   ConfigMap shop/demo, app.toml
+                      -1: a = 1
+                      +1: a = 2
             files     config/app.conf
             step      the reload exited with status 4 after 31 ms
                       no\u{1b}[2J

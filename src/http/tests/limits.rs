@@ -40,6 +40,7 @@ fn busy_history() -> History {
                         object: "ConfigMap shop/demo-config".to_owned(),
                         key: Some(format!("{key}").repeat(300)),
                         change: Kind::Changed,
+                        diff: Vec::new(),
                         is_user_edit: true,
                     })
                     .collect(),

@@ -25,6 +25,7 @@ fn change(history: &mut History, key: &str) {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some(key.to_owned()),
             change: Kind::Changed,
+            diff: Vec::new(),
             is_user_edit: true,
         }],
         revision: Some("3f9ac0ffee12".to_owned()),

@@ -29,7 +29,7 @@ pub struct Change {
     pub previous_container: bool,
     /// A one-line description of the event.
     pub cause: String,
-    /// The objects and keys that changed. Values are never included.
+    /// The objects and keys that changed.
     pub changed: Vec<Difference>,
     /// The ID of the new revision, as in `/v1/status`, or null if the revision is unchanged. For a rollback, the
     /// ID of the failed revision.
@@ -189,6 +189,11 @@ const MAX_OUTPUT_BYTES: usize = 4 * 1024;
 const MAX_ERRORS: usize = 60;
 
 impl Change {
+    /// Returns whether the entry has the old or new lines of a ConfigMap.
+    pub fn has_values(&self) -> bool {
+        self.changed.iter().any(|it| !it.diff.is_empty())
+    }
+
     /// Returns whether the entry records an edit to a ConfigMap, a Secret or the package.
     pub(super) fn is_user_edit(&self) -> bool {
         self.changed

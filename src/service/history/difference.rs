@@ -1,5 +1,4 @@
-//! Lists the objects and keys that differ between two cluster states. Values are never included, because they may be
-//! secret.
+//! Lists the objects and keys that differ between two cluster states.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +17,11 @@ pub struct Difference {
     pub key: Option<String>,
     /// The kind of change.
     pub change: Kind,
+    /// The old and new lines of a ConfigMap's key with their numbers, such as `-3: port = 80` and `+3: port = 81`. `…`
+    /// replaces binary data and lines that exceed a limit. Absent for other objects, in `/v1/status`, and for clients
+    /// that get no values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diff: Vec<String>,
     /// Whether the change is an edit to a ConfigMap, a Secret or the package.
     #[serde(skip)]
     pub is_user_edit: bool,
@@ -52,6 +56,7 @@ pub fn between(old: Option<&ClusterState>, new: &ClusterState) -> Vec<Difference
             cluster.maps("watched files", &old.watched, &new.watched);
             edits.documents(&old.inputs.config, &new.inputs.config);
             edits.overlay(old, new);
+            super::diff::add(&mut edits.0, &old.inputs.sources, &new.inputs.sources);
         }
         None => edits.documents(&[], &new.inputs.config),
     }
@@ -127,6 +132,7 @@ impl Collector {
                 object: object.to_owned(),
                 key: key.map(str::to_owned),
                 change,
+                diff: Vec::new(),
                 is_user_edit: false,
             });
         }

@@ -76,6 +76,7 @@ impl Change {
                 && RetentionClass::of(change) == RetentionClass::NoEffect
         };
         !self.previous_container
+            && !later.has_values()
             && self.action == later.action
             && self.result.state == later.result.state
             && has_no_effect(self)

@@ -29,6 +29,7 @@ fn edit(files: &[&str]) -> RenderRecord {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some("app.toml".to_owned()),
             change: Kind::Changed,
+            diff: Vec::new(),
             is_user_edit: true,
         }],
         revision: None,

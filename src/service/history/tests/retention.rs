@@ -12,6 +12,7 @@ fn flip(peer: &str, files: &[&str]) -> RenderRecord {
             object: "EndpointSlices".to_owned(),
             key,
             change: Kind::Changed,
+            diff: Vec::new(),
             is_user_edit: false,
         }],
         ..edit(files)
