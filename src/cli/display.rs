@@ -2,6 +2,7 @@
 //!
 //! Unknown and missing fields are tolerated, so responses from other kubesup versions can be displayed.
 
+mod causes;
 pub mod changes;
 pub mod status;
 pub mod table;

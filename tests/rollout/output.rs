@@ -159,6 +159,19 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
             "{outcome:?}"
         );
         assert!(!outcome.log.contains("<hidden"), "{outcome:?}");
+        let canary = group.kubesup(u8::from(pod == "demo-1"));
+        wait_until(
+            "kubesup status shows the cause once",
+            || {
+                let table = group.run_with(&server.kubeconfig(), &["status", "demo-0", "demo-1"]);
+                [table.stdout, canary.run_subcommand(&["status"]).stdout]
+            },
+            |texts| {
+                texts
+                    .iter()
+                    .all(|it| it.matches(reason).count() == 1 && it.matches(error).count() == 1)
+            },
+        );
         if reason.contains("check hook") {
             let documented = "nginx: [emerg] unknown directive \"sever\"";
             let message = lines[..3]

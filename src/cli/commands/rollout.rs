@@ -2,7 +2,7 @@
 
 pub mod arguments;
 mod failure;
-mod program_error;
+pub(crate) mod program_error;
 mod progress;
 mod report;
 mod selected;

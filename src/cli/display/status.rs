@@ -1,12 +1,12 @@
 //! Formats supervisor status as a table, a detailed report or a restart preview.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use kubesup_service::status_body::{CheckBody, RevisionBody, RolloutBody, StatusBody, WatchBody};
-use kubesup_settings::truncate;
 
+use super::causes::{self, Cause};
 use super::changes;
 use super::table::{Cell, ColorMode, Tone, cell, labeled_line, plain, table};
 use super::{age, ago};
@@ -17,14 +17,11 @@ pub type Status = StatusBody<serde_json::Value>;
 /// The level of detail in a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Width {
-    /// The main columns, with the reason truncated.
+    /// The main columns, with the first cause of each Pod.
     Narrow,
-    /// All columns.
+    /// All columns, with every cause.
     Wide,
 }
-
-/// The maximum number of characters of a reason in a narrow table.
-const MAX_REASON_CHARS: usize = 80;
 
 /// The time without contact with the API server after which `kubesup status` reports a watch as stale.
 ///
@@ -67,22 +64,6 @@ pub fn unknown(pod: &str, error: &str) -> Status {
         }],
         ..Status::default()
     }
-}
-
-/// Returns the reasons of the first failing check. Required checks take precedence.
-fn reason(status: &Status) -> Option<String> {
-    let failing = |required: bool| {
-        let check = status
-            .checks
-            .iter()
-            .find(|check| !check.ok && check.required == required)?;
-        let reasons = check.reasons.join("; ");
-        Some(match check.name.as_str() {
-            "" => reasons,
-            name => format!("{name}: {reasons}"),
-        })
-    };
-    failing(true).or_else(|| failing(false))
 }
 
 /// Returns the ID of the applied or signaled revision.
@@ -128,7 +109,8 @@ fn latest_cell(status: &Status) -> Cell {
     }
 }
 
-fn name(status: &Status) -> &str {
+/// Returns the name of the Pod, without its namespace.
+pub(super) fn name(status: &Status) -> &str {
     let pod = status
         .pod
         .as_deref()
@@ -190,8 +172,14 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width) -> Vec<Cell> 
     cells
 }
 
-fn reason_cell(status: &Status, width: Width) -> Cell {
-    let Some(reason) = reason(status) else {
+/// Returns the causes of a Pod. In a narrow table, only the first Pod with the most details shows a shared cause.
+fn reason_cell(
+    status: &Status,
+    own: &[Cause<'_>],
+    all: &[(&Status, Vec<Cause<'_>>)],
+    width: Width,
+) -> Cell {
+    let Some(first) = own.first() else {
         return plain("");
     };
     let tone = if status.ready {
@@ -199,9 +187,18 @@ fn reason_cell(status: &Status, width: Width) -> Cell {
     } else {
         Tone::Error
     };
-    match width {
-        Width::Narrow => cell(&truncate::truncate(&reason, MAX_REASON_CHARS), tone),
-        Width::Wide => cell(&reason, tone),
+    if width == Width::Wide {
+        let lines: Vec<_> = own.iter().map(Cause::to_string).collect();
+        return cell(&lines.join("; "), tone);
+    }
+    let source = all
+        .iter()
+        .filter_map(|(other, causes)| Some((name(other), causes.first()?)))
+        .filter(|(_, cause)| first.repeats(cause))
+        .min_by_key(|(_, cause)| cause.repeats(first));
+    match source {
+        Some((pod, _)) if pod != name(status) => cell(&format!("see {pod}"), tone),
+        _ => cell(&first.to_string(), tone),
     }
 }
 
@@ -264,11 +261,12 @@ pub fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String 
     let mut headers = headers(width);
     headers.push("REASON");
     let most_common = most_common(all);
+    let all: Vec<_> = all.iter().map(|it| (it, causes::of(it))).collect();
     let rows: Vec<Vec<Cell>> = all
         .iter()
-        .map(|status| {
+        .map(|(status, causes)| {
             let mut cells = row(status, most_common, now, width);
-            cells.push(reason_cell(status, width));
+            cells.push(reason_cell(status, causes, &all, width));
             cells
         })
         .collect();
@@ -295,25 +293,13 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
         color,
     );
     text.push('\n');
-    let mut reported = HashSet::new();
-    for check in status.checks.iter().filter(|check| !check.ok) {
-        let (name, tone) = if check.required {
+    for cause in causes::of(status) {
+        let (name, tone) = if cause.check.required {
             ("not ready", Tone::Error)
         } else {
             ("degraded", Tone::Warning)
         };
-        for reason in &check.reasons {
-            if !reported.insert(root_cause(status, reason)) {
-                continue;
-            }
-            labeled_line(
-                &mut text,
-                name,
-                &format!("{}: {reason}", check.name),
-                tone,
-                color,
-            );
-        }
+        labeled_line(&mut text, name, &cause.to_string(), tone, color);
     }
     for warning in &status.warnings {
         labeled_line(&mut text, "warning", warning, Tone::Warning, color);
@@ -342,17 +328,6 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
         labeled_line(&mut text, "watches", &summary, tone, color);
     }
     text
-}
-
-/// Returns the watch error that a reason quotes, or the whole reason. Several checks can report the same cause.
-fn root_cause<'a>(status: &'a Status, reason: &'a str) -> &'a str {
-    let mut errors = status
-        .watches
-        .iter()
-        .filter_map(|watch| watch.error.as_deref());
-    errors
-        .find(|error| reason.ends_with(error))
-        .unwrap_or(reason)
 }
 
 /// Describes the rollout's phase, revisions and next step. The `rollout` check reports failures and errors.
@@ -555,6 +530,71 @@ mod tests {
             old(&supervisor),
             ("stale: this Pod, last contact 12s ago".into(), true)
         );
+    }
+
+    fn failing(name: &str, required: bool, reason: &str) -> CheckBody {
+        CheckBody {
+            name: name.into(),
+            ok: false,
+            required,
+            reasons: vec![reason.into()],
+        }
+    }
+
+    #[test]
+    fn failed_rollout_shows_complete_cause_once() {
+        let summary = "the check hook exited with status 1";
+        let error = format!("{summary}: app.conf:3: unknown directive");
+        let message = format!("the rollout of revision bbb failed on Pod demo-1: {summary}");
+        let mut all = ["demo-0", "demo-1", "demo-2"].map(|pod| status(pod, "aaa"));
+        for status in &mut all {
+            status.checks = ["config", "rollout"]
+                .map(|it| failing(it, false, &message))
+                .into();
+            status.configuration.failures = vec![FailureBody {
+                message: message.clone(),
+                reason: Some(summary.into()),
+                pod: Some("demo-1".into()),
+            }];
+        }
+        let (mut rejecting, mut returned) = (all.clone(), all);
+        rejecting[1].checks[0].reasons.push(error.clone());
+        let result = json!({"state": "rejected", "errors": [error]});
+        returned[1].revisions.latest = revision("3f9ac0ffee12");
+        returned[1].last_changes = vec![json!({"revision": "3f9ac0ffee12", "result": result})];
+        for all in [rejecting, returned] {
+            let table = rows(&all, 1_100, Width::Narrow, ColorMode::None);
+            assert_eq!(table.matches("see demo-1").count(), 2, "{table}");
+            for text in [
+                table,
+                single(&all[1], 1_100, Width::Narrow, ColorMode::None),
+            ] {
+                assert!(text.contains(&format!("  config: {error}")), "{text}");
+                assert_eq!(text.matches(summary).count(), 1, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn cause_precedes_its_symptom() {
+        for (phase, symptom, cause) in [
+            (
+                "draining",
+                "restarting",
+                failing("healthy", true, "refused"),
+            ),
+            (
+                "waiting",
+                "not started",
+                failing("leader", false, "refused"),
+            ),
+        ] {
+            let mut status = status("demo-0", "aaa");
+            status.phase = phase.into();
+            status.checks = vec![failing("running", true, symptom), cause];
+            let table = rows(&[status], 1_100, Width::Narrow, ColorMode::None);
+            assert!(table.ends_with(": refused\n"), "{table}");
+        }
     }
 
     #[test]

@@ -28,7 +28,7 @@ fn explanation(result: &ChangeResult, known: &str) -> Vec<String> {
 
 /// Returns the error of the last attempt with `revision` in a Pod's history. Prefers the output of the program or a hook
 /// to kubesup's own messages. `reason` is the reason in the rollout state.
-pub(super) fn program_error(
+pub(crate) fn program_error(
     history: &str,
     revision: ConfigMapRevisionId,
     reason: &str,
