@@ -364,7 +364,7 @@ impl Group {
     }
 
     /// Returns whether a member has the target's files, but its program has not confirmed them.
-    fn is_signaled(&self) -> bool {
+    pub(crate) fn is_signaled(&self) -> bool {
         let mut rows = self.rows.values();
         rows.any(|row| row.revision == self.target && row.outcome == Outcome::Signaled)
     }

@@ -65,7 +65,7 @@ pub enum Verdict {
     NoReplicas,
     /// As `Complete`, but the revision is not stable, because it has only this evidence.
     Unconfirmed(Evidence),
-    /// As `Complete`, but this many programs have not confirmed that they have loaded the revision or the Secrets.
+    /// The rollout has ended, but this many programs have not confirmed that they have loaded the revision or the Secrets.
     Signaled(usize),
     /// The revision has failed.
     Failed,
@@ -442,6 +442,10 @@ fn wait(
     let newcomers = names(&|member| member.available && member.row.is_none());
     let is_loaded = |row: Row| matches!(row.load, Load::Loaded | Load::Signaled);
     let outdated = names(&|member| member.available && !member.row.is_some_and(is_loaded));
+    // A new Pod has started with an unconfirmed edit, and the end of its window changes the result.
+    let is_completing = group.stage == Stage::Unconfirmed
+        && !group.is_signaled()
+        && missing_evidence(group, members).is_none();
     if group.is_below_floor(peers, desired) {
         Some(Wait::Secret(names(&|member| {
             !member.available || outcome(member) == Some(Outcome::Broken)
@@ -460,7 +464,7 @@ fn wait(
         Some(Wait::Inputs(outdated))
     } else if lacks_leader(members) {
         Some(Wait::Leader)
-    } else if group.target != group.stable && missing_evidence(group, members).is_none() {
+    } else if group.phase() == RolloutPhase::Progressing || is_completing {
         Some(Wait::Completion)
     } else {
         None

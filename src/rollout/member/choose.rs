@@ -267,8 +267,16 @@ impl Member {
             return self.has_failed(latest);
         };
         let is_failed = group.target == latest && group.failure().is_some();
-        // A Pod of a new template must fail with a bad edit, so that the rolling update stalls.
-        let has_choice = is_failed || self.stable_template().is_some() || self.own_copy().is_some();
+        // A Pod of a new template must fail with a bad edit, so that the rolling update stalls. The template with which
+        // the edit has passed its canary is not new.
+        let has_passed = group.is_proven(latest)
+            && self
+                .workload()
+                .is_some_and(|it| group.template == Some(it.template));
+        let has_choice = is_failed
+            || has_passed
+            || self.stable_template().is_some()
+            || self.own_copy().is_some();
         match self.failed_start {
             Some(exited) if has_choice && exited == latest => true,
             Some(exited) if has_choice && (exited == group.stable || self.has_copy_of(exited)) => {

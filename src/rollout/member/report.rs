@@ -2,8 +2,8 @@
 
 use super::Member;
 use crate::{
-    AttemptProgress, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome, Role, Row,
-    SecretsId,
+    AttemptProgress, Cause, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome,
+    Role, Row, SecretsId,
 };
 
 impl Member {
@@ -42,6 +42,8 @@ impl Member {
             }
             // A newer Secret may be the fix, and the outcome changes only when the program is healthy again.
             (Outcome::Broken, Some(old)) if old.secrets == self.local.secrets_id => old.load,
+            // The reload of a program that is down fails with any files.
+            _ if self.cause() == Some(Cause::Reload) && self.is_down() => Load::Pending,
             _ => self.local.load,
         }
     }

@@ -132,7 +132,7 @@ impl Report {
                 self.explain(evidence)
             ),
             Verdict::Signaled(pods) => format!(
-                "revision {latest} is stable, but {pods} of {} Pods have not confirmed that they have loaded the \
+                "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed a reload of the \
                  current ConfigMaps and Secrets; add a reload that confirms, or run kubectl rollout restart",
                 self.summary.members.len()
             ),

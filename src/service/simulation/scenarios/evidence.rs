@@ -5,7 +5,7 @@ use kubesup_rollout::{Evidence, Verdict, Wait};
 use kubesup_service::Input;
 
 use crate::world::Edit::{New, Old, ReloadOnly, Typo};
-use crate::world::{CHART, Change, Reload, SETUP, SecretSource, Setup, World, objects};
+use crate::world::{CHART, Change, Image, Reload, SETUP, SecretSource, Setup, World, objects};
 
 #[test]
 fn new_pod_starts_after_edit_without_evidence() {
@@ -35,6 +35,20 @@ fn new_pod_starts_after_edit_without_evidence() {
             world.assert_settles(Complete, Old);
         }
     }
+}
+
+#[test]
+fn new_pod_starts_if_edit_closely_follows_release() {
+    let mut world = World::new(Setup {
+        has_check: false,
+        ..SETUP
+    });
+    world.change(Change::Release(New, Image::V2));
+    world.within(60, |it| it.all_run(New));
+    world.change(Change::Edit(ReloadOnly));
+    world.assert_settles(Unconfirmed, ReloadOnly);
+    world.change(Change::Scale(4));
+    world.within(15, |it| it.working().count() == 4);
 }
 
 #[test]

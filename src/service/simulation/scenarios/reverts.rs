@@ -19,7 +19,7 @@ fn revert_keeps_delay_and_slots_but_skips_canary() {
         reload: Reload::Restart,
         ..SETUP
     };
-    for (setup, seconds, fewest) in [(SETUP, 11, 3), (CHART, 11, 3), (restarting, 25, 2)] {
+    for (setup, seconds, fewest) in [(SETUP, 11, 3), (CHART, 11, 3), (restarting, 28, 2)] {
         let mut world = edited(setup);
         world.change(Change::Edit(Old));
         world.run(4);

@@ -326,7 +326,9 @@ fn bad_edit_stops_at_canary_until_retry() {
             world.assert_settles(Failed, Old);
             assert_eq!(world.group().failure().unwrap().pod, pod_name(9));
             assert_eq!(world.log.selectors(edit), [9]);
-            assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutFailed"]);
+            let mut events = vec!["RolloutStarted", "RolloutFailed"];
+            events.extend((edit == OutOfMemory).then_some("RolloutFallback"));
+            assert_eq!(world.log.reasons(), events);
             world.change(Change::Retry);
             world.assert_settles(Failed, Old);
             assert_eq!(world.log.selectors(edit).len(), 2);
@@ -492,11 +494,12 @@ fn only_new_pod_loads_stored_copy() {
     world.log.events.clear();
     world.change(Change::Crash(0));
     world.assert_settles(Failed, Old);
-    assert_eq!(world.log.events, []);
+    assert_eq!(world.log.reasons(), ["RolloutFallback"]);
+    world.log.events.clear();
     world.change(Change::Scale(4));
     world.assert_settles(Failed, Old);
     let event = Event::StoredCopy(world.group().stable);
-    assert_eq!(world.log.reasons(), [event.reason()]);
+    assert_eq!(world.log.reasons(), [event.reason(), "RolloutFallback"]);
     assert_eq!(world.log.events[0].text, event.to_string());
 }
 

@@ -34,8 +34,7 @@ pub enum Excuse {
     UndetectedHarm,
     /// No working program tries the edit: the container starts with it, or the program is already failing.
     NoWitness,
-    /// An unconfirmed edit arrives before a new Pod template has proven itself, so it counts as a part of that release.
-    UnfinishedRelease,
+
     /// A good edit fails for another reason, and a Pod is available without it.
     Coincidence,
     /// The Pod template with which the edit arrived is undone.
@@ -68,7 +67,6 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
     (Excuse::UndetectedHarm, 14, &[RollsBack, StableWorks]),
     (Excuse::NoWitness, 5, &[RollsBack]),
-    (Excuse::UnfinishedRelease, 1, &[RollsBack, NewPodStarts]),
     (Excuse::Coincidence, 12, &[Recovers, ServesGoodEdit]),
     (
         Excuse::UndoneRelease,
@@ -197,7 +195,7 @@ impl World {
                     !pod.is_some_and(is_witness)
                 }
             }
-            Excuse::UnfinishedRelease => pod.is_some_and(|it| self.starts_unfinished_release(it)),
+
             Excuse::Coincidence => {
                 let is_alternative = |(_, pod): (_, &Pod)| {
                     let other = pod
@@ -276,17 +274,6 @@ impl World {
         self.history
             .updating_since
             .is_none_or(|at| self.now < at + delay)
-    }
-
-    fn starts_unfinished_release(&self, pod: &Pod) -> bool {
-        let history = &self.history;
-        self.setup.has_canary
-            && !self.setup.has_evidence()
-            && pod.history.proven.is_none()
-            && history
-                .templates
-                .last()
-                .is_some_and(|it| history.settled_at <= it.0)
     }
 
     fn has_overdue_secret(&self, pod: &Pod) -> bool {
