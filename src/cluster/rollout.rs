@@ -184,9 +184,12 @@ impl GroupRollout {
         compute(|| ConfigMapRevision::new(contents)).await
     }
 
-    /// Reads the Secrets, and returns only their ID.
-    pub async fn read_secrets(&self, names: &[String]) -> Result<SecretsId, RolloutError> {
-        let mut secrets = Vec::new();
+    /// Reads the Secrets, and returns only their ID and the names of those that do not exist.
+    pub async fn read_secrets(
+        &self,
+        names: &[String],
+    ) -> Result<(SecretsId, Vec<String>), RolloutError> {
+        let (mut secrets, mut absent) = (Vec::new(), Vec::new());
         for name in names {
             if let Some(secret) = self.read_named::<Secret>(name, &SECRETS).await? {
                 let data = secret
@@ -195,12 +198,12 @@ impl GroupRollout {
                     .flatten()
                     .map(|(key, bytes)| (key, bytes.0.into()));
                 secrets.push((secret.metadata.uid.unwrap_or_default(), data.collect()));
+            } else {
+                absent.push(name.clone());
             }
         }
-        Ok(SecretsId::of(
-            names,
-            secrets.iter().map(|(uid, data)| (uid.as_str(), data)),
-        ))
+        let secrets = secrets.iter().map(|(uid, data)| (uid.as_str(), data));
+        Ok((SecretsId::of(names, secrets), absent))
     }
 
     /// Reads the members from the EndpointSlices of the peer Service.

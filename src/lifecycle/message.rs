@@ -115,6 +115,7 @@ pub struct Delivery {
     /// The environment for the next process.
     pub environment: EnvironmentDigest,
     /// Whether a restart replaces a reload that reports no result, because the program may not be able to reload yet.
+    /// It replaces any reload of a process that has never passed its health check.
     pub prefers_restart: bool,
     /// Whether the `install` hook has already succeeded for this package.
     pub is_installed: bool,

@@ -198,8 +198,8 @@ pub enum Load {
     Pending,
     /// The program has loaded them, or the settings only write them.
     Loaded,
-    /// The program has only been signaled since a Secret changed.
-    Signaled,
+    /// A Secret was reloaded without a check or without a confirmation.
+    Unconfirmed,
     /// Together with this revision, they fail to render, fail the check or the reload, or have broken the program.
     Rejected(ConfigMapRevisionId),
 }

@@ -65,7 +65,7 @@ pub enum Verdict {
     NoReplicas,
     /// As `Complete`, but the revision is not stable, because it has only this evidence.
     Unconfirmed(Evidence),
-    /// The rollout has ended, but this many programs have not confirmed that they have loaded the revision or the Secrets.
+    /// The rollout has ended, but this many programs have not confirmed the revision, or have [`Load::Unconfirmed`].
     Signaled(usize),
     /// The revision has failed.
     Failed,
@@ -179,6 +179,9 @@ impl fmt::Display for Wait {
                 "the workload's rolling update, and for {} to become available; if this lasts, check the Pod's log",
                 Names(pods)
             ),
+            Wait::Update(Update::Paused, _) => {
+                f.write_str("the workload's update, which is paused; run kubectl rollout resume")
+            }
             Wait::Update(update, _) => write!(
                 f,
                 "the workload's update, which {update}; finish the update, or run kubesup rollout promote to apply \
@@ -359,7 +362,7 @@ impl Summary {
             return Verdict::NoLeader(failed);
         }
         let signaled =
-            pods(&|_, row| row.outcome == Outcome::Signaled || row.load == Load::Signaled);
+            pods(&|_, row| row.outcome == Outcome::Signaled || row.load == Load::Unconfirmed);
         match (&self.waiting, missing_evidence(group, &self.members)) {
             (Some(Wait::Undone), _) => Verdict::Held,
             (Some(_), _) => Verdict::Progressing,
@@ -440,7 +443,7 @@ fn wait(
     let pending = names(&|member| member.available && outcome(member) == Some(Outcome::Pending));
     let behind = names(&|member| member.available && has_target(member) == Some(false));
     let newcomers = names(&|member| member.available && member.row.is_none());
-    let is_loaded = |row: Row| matches!(row.load, Load::Loaded | Load::Signaled);
+    let is_loaded = |row: Row| matches!(row.load, Load::Loaded | Load::Unconfirmed);
     let outdated = names(&|member| member.available && !member.row.is_some_and(is_loaded));
     // A new Pod has started with an unconfirmed edit, and the end of its window changes the result.
     let is_completing = group.stage == Stage::Unconfirmed

@@ -42,7 +42,7 @@ use current::CurrentState;
 use evidence::PassedSteps;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::{Grant, SecretsId};
+use kubesup_rollout::Grant;
 use kubesup_settings::Settings;
 pub(crate) use message::{Conclusion, Facts, Input, Output, RestartTurn};
 pub(crate) use revisions::Revision;
@@ -52,8 +52,8 @@ pub use start_gate::StartGate;
 pub(crate) use startup::{EX_CONFIG, exit_cause};
 use startup::{EX_USAGE, Startup};
 use updater::{DiskUpdate, DiskUpdater};
-pub(crate) use verifier::Report;
 use verifier::Verifier;
+pub(crate) use verifier::{Report, UNCONFIRMED_RELOAD_DELAY};
 
 use crate::error::UpdateError;
 use crate::request::Purpose;
@@ -85,8 +85,7 @@ pub(crate) struct Configuration {
     /// The last update that the program loaded.
     loaded: Option<DiskUpdate>,
     passed: PassedSteps,
-    /// The last Secrets that the program loaded other than through an unconfirmed signal.
-    applied_secrets: Option<SecretsId>,
+
     /// The time before which the kubelet's verdict can describe the previous process.
     stale_probe_until: Option<Duration>,
     admission: Admission,
@@ -124,7 +123,7 @@ impl Configuration {
             delivered: None,
             loaded: None,
             passed: PassedSteps::default(),
-            applied_secrets: None,
+
             stale_probe_until: None,
             admission: Admission::default(),
             has_passed_check: false,

@@ -182,14 +182,22 @@ impl RevisionError {
 pub(crate) struct LoadError {
     /// The changed Secrets that the program has not loaded, such as `Secret shop/tls`.
     pub(crate) secrets: Vec<String>,
+    /// Whether this member holds the Lease.
+    pub(crate) is_leader: bool,
     pub(crate) cause: RevisionError,
 }
 
 impl fmt::Display for LoadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.secrets.as_slice() {
+            [] if self.is_leader => write!(f, "cannot update the leader's files: {}", self.cause),
             [] => write!(f, "cannot update the files: {}", self.cause),
-            secrets => write!(f, "cannot load {}: {}", secrets.join(", "), self.cause),
+            secrets => write!(
+                f,
+                "the program still has the previous {}: {}",
+                secrets.join(", "),
+                self.cause
+            ),
         }
     }
 }

@@ -236,7 +236,9 @@ impl Leadership {
                 && self.inputs == InputSource::Live
                 && self.suitability.is_some(),
             health: program.election_health(),
-            has_passed_as_leader: self.has_passed_as_leader(program),
+            has_passed_as_leader: self
+                .promoted_at()
+                .is_some_and(|at| program.has_passed_check_since(at)),
             down: matches!(
                 program.status().phase,
                 Phase::Draining | Phase::BackingOff | Phase::PostStop | Phase::Finished

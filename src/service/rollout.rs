@@ -343,7 +343,7 @@ impl Rollout {
             && facts.program.is_restart_permitted()
             && health != MemberHealth::Starting;
         let (secrets, secret_changes) = configuration.secrets();
-        let (load, rejection) = configuration.load(progress.map(|(_, report)| report));
+        let (load, rejection) = configuration.load(progress.map(|(_, report)| report), facts);
         Local {
             latest: is_known.then(|| latest.config_maps.clone()),
             written: written.map(|it| it.config_maps.clone()),

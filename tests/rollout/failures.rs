@@ -68,7 +68,7 @@ fn canary_that_is_killed_at_any_step_fails_edit() {
         );
         group.restart(canary);
         group.settle("Failed", "old");
-        let reason = format!("failed on demo-{canary}: the container exited");
+        let reason = format!("failed on demo-{canary} and was rolled back: the container exited");
         assert_outcome(&group.command(&["status"]), 1, &reason);
         assert_eq!(group.loads(&edit), loads, "{hook}");
     }
@@ -84,7 +84,9 @@ fn canary_that_is_killed_at_any_step_fails_edit() {
     let canary = group.hold("health-check new *", "new");
     group.hold(&format!("check new demo-[!{canary}]"), "new");
     group.restart(canary);
-    group.expect_status(&format!("failed on demo-{canary}: the container exited"));
+    group.expect_status(&format!(
+        "failed on demo-{canary} and is being rolled back: the container exited"
+    ));
     group.release();
     group.settle("Failed", "old");
 }

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::assert_outcome;
 use super::group::{ALL_VERBS, Group};
+use crate::support::namespace::minimal_rules;
 
 const SUCCESS: &str = "successfully rolled out";
 
@@ -180,6 +181,21 @@ fn wait_follows_secret_and_fails_with_its_reason() {
     group.set_secret("greeting = 'fixed'");
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
     assert_eq!(group.running(), ["fixed"; 2]);
+    group.namespace.delete::<Secret>("tls");
+    group.expect_status("Secret tls does not exist");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_warns_if_caller_cannot_read_secret() {
+    let mut group = Group::new(1);
+    // The member's watch of the Secret outlasts its permission.
+    let rule = json!({"apiGroups": ["", "apps"], "resources": ["configmaps", "deployments"], "verbs": ALL_VERBS});
+    group.namespace.role(minimal_rules(&[rule]));
+    let warning =
+        "warning: cannot verify that the Pods have the current Secrets: cannot read Secret";
+    group.expect_status(warning);
+    assert_outcome(&group.wait("3m"), 0, warning);
 }
 
 #[test]

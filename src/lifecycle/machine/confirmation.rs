@@ -40,8 +40,7 @@ impl Lifecycle {
         settings.reconfigure_confirm.is_some() && (!self.watches_files() || has_written_change())
     }
 
-    /// Returns whether kubesup only writes the files, because the program watches them.
-    pub fn watches_files(&self) -> bool {
+    pub(super) fn watches_files(&self) -> bool {
         self.policy.reconfigure == ReconfigureKind::None
     }
 

@@ -137,10 +137,15 @@ impl Member {
         };
         // Only an exit counts against the stable revision. Any other error may be an outage that affects both.
         let is_latest = self.attempted() == self.latest();
+        // The programs that work with an unconfirmed edit have started with another revision.
+        let is_only_reloaded = self
+            .group()
+            .is_some_and(|it| it.stage == Stage::Unconfirmed)
+            && self.roster.available() > 0;
         match cause {
             Cause::Exit => true,
             Cause::Rejected => is_latest,
-            Cause::Health => is_latest && self.has_working_peer(),
+            Cause::Health => is_latest && (self.has_working_peer() || is_only_reloaded),
             Cause::Reload => false,
         }
     }

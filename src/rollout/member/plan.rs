@@ -206,7 +206,7 @@ impl Member {
     fn record_stable_context(&self, group: &mut Group) {
         let works = self.attempted() == Some(group.stable)
             && self.ready_since().is_some()
-            && matches!(self.local.load, Load::Loaded | Load::Signaled);
+            && matches!(self.local.load, Load::Loaded | Load::Unconfirmed);
         if works && let Some(context) = group.context() {
             group.stable_context = Some(context);
         }

@@ -41,7 +41,13 @@ impl Member {
                 Load::Rejected(old.revision)
             }
             // A newer Secret may be the fix, and the outcome changes only when the program is healthy again.
-            (Outcome::Broken, Some(old)) if old.secrets == self.local.secrets_id => old.load,
+            (Outcome::Broken, Some(old)) if old.secrets == self.local.secrets_id => {
+                match (old.load, self.cause(), self.attempted()) {
+                    // A later edit of the ConfigMaps has not helped.
+                    (Load::Rejected(_), Some(_), Some(attempted)) => Load::Rejected(attempted),
+                    _ => old.load,
+                }
+            }
             // The reload of a program that is down fails with any files.
             _ if self.cause() == Some(Cause::Reload) && self.is_down() => Load::Pending,
             _ => self.local.load,
@@ -84,7 +90,7 @@ impl Member {
             .iter()
             .map(|name| format!("Secret {name}"));
         let suspects: Vec<_> = secrets.chain(["a watched file".to_owned()]).collect();
-        format!("{symptom} after a change to {}", suspects.join(" or "))
+        format!("after a change to {}, {symptom}", suspects.join(" or "))
     }
 
     /// Records the names of this member's Secrets, unless another member still uses the recorded names.

@@ -37,7 +37,11 @@ impl Configuration {
 
     /// Returns the result with the latest Secrets, the watched files and the cluster state, and the error of a
     /// rejection. `report` is the progress of the attempted ConfigMaps.
-    pub(crate) fn load(&self, report: Option<&Report>) -> (Load, Option<LoadError>) {
+    pub(crate) fn load(
+        &self,
+        report: Option<&Report>,
+        facts: &Facts<'_>,
+    ) -> (Load, Option<LoadError>) {
         let (Some(latest), Some(loaded), Some(attempt), SecretProgress::Settled) = (
             self.revisions.latest(),
             &self.loaded,
@@ -54,15 +58,19 @@ impl Configuration {
                 .collect();
             return (
                 Load::Rejected(attempt.config_maps.id()),
-                Some(LoadError { secrets, cause }),
+                Some(LoadError {
+                    secrets,
+                    is_leader: facts.leadership.leader_term().is_some(),
+                    cause,
+                }),
             );
         }
         let load = if loaded.revision.secrets != latest.secrets {
             Load::Pending
-        } else if self.applied_secrets == Some(latest.secrets) {
+        } else if self.passed.secrets == Some(latest.secrets) {
             Load::Loaded
         } else {
-            Load::Signaled
+            Load::Unconfirmed
         };
         (load, None)
     }
@@ -125,11 +133,7 @@ impl Configuration {
 fn reloaded_at(facts: &Facts<'_>) -> Option<Duration> {
     let status = facts.program.status();
     let has_ended = facts.program.has_loaded() || status.reconfigure_failure.is_some();
-    let delay = if status.signaled {
-        UNCONFIRMED_RELOAD_DELAY
-    } else {
-        Duration::ZERO
-    };
+    // A hook can also exit before the program has reloaded, and no stability window follows a Secret.
     (status.phase == Phase::Running && status.pid.is_some() && has_ended)
-        .then(|| facts.now() + delay)
+        .then(|| facts.now() + UNCONFIRMED_RELOAD_DELAY)
 }

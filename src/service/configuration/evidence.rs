@@ -1,6 +1,6 @@
 //! Decides whether a member has evidence that a new Pod can start with a revision of the ConfigMaps.
 
-use kubesup_rollout::{ConfigMapRevisionId, Evidence};
+use kubesup_rollout::{ConfigMapRevisionId, Evidence, SecretsId};
 
 /// The last revision that has passed each step in this container.
 #[derive(Debug, Default)]
@@ -15,6 +15,11 @@ pub(super) struct PassedSteps {
     pub(super) applied: Option<ConfigMapRevisionId>,
     /// A start reads the same files with it as with an earlier revision that had enough evidence.
     equivalent: Option<ConfigMapRevisionId>,
+    /// The last Secrets that the program started with, that passed a check and a confirmed reload, or that needed no
+    /// reload.
+    pub(super) secrets: Option<SecretsId>,
+    /// Whether the program has been told to reload a Secret since it started.
+    pub(super) has_reloaded_secrets: bool,
 }
 
 /// A write that replaces one revision with another.

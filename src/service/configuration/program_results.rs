@@ -23,6 +23,7 @@ impl Configuration {
         match command {
             Command::Restore => {
                 self.passed.started = delivered;
+                self.passed.has_reloaded_secrets = false;
                 self.current.set_drifted(Vec::new());
                 self.verifier.begin_loading();
             }
@@ -32,7 +33,12 @@ impl Configuration {
             Command::Start {
                 job: Hook::Reconfigure | Hook::FileUpdated,
                 ..
-            } => self.verifier.begin_loading(),
+            } => {
+                let [loaded, next] = [&self.loaded, &self.delivered]
+                    .map(|it| it.as_ref().map(|it| it.revision.secrets));
+                self.passed.has_reloaded_secrets |= loaded != next;
+                self.verifier.begin_loading();
+            }
             // Without a health check, only the probe can show that the new process works.
             Command::Start { job: Hook::Run, .. }
                 if self.loaded.is_some() && facts.program.check_due().is_none() =>
@@ -83,8 +89,8 @@ impl Configuration {
             if !status.signaled && !facts.program.has_unloaded_files() {
                 self.passed.applied = Some(delivered.revision.config_maps.id());
             }
-            if !status.signaled || facts.program.watches_files() {
-                self.applied_secrets = Some(delivered.revision.secrets);
+            if !self.passed.has_reloaded_secrets || (self.has_passed_check && !status.signaled) {
+                self.passed.secrets = Some(delivered.revision.secrets);
             }
         }
         if self.may_verify(facts) {

@@ -25,7 +25,7 @@ const MAX_RELOAD_FAILURES: u32 = 2;
 ///
 /// The program responds with its previous configuration until it handles the signal or notices the files. Most
 /// programs have then reloaded or exited.
-pub(super) const UNCONFIRMED_RELOAD_DELAY: Duration = Duration::from_secs(2);
+pub(crate) const UNCONFIRMED_RELOAD_DELAY: Duration = Duration::from_secs(2);
 
 /// How long a restarted program can take to become healthy with an unverified revision, unless `rollout-timeout`
 /// applies.

@@ -325,6 +325,7 @@ impl World {
         let has_bad_secret = self.bad_secrets[program.content.secret];
         pod.template.image.accepts(edit)
             && !self.obsolete.contains(&edit)
+            && program.started_with != Edit::WrongPort
             && !(pod.is_faulty() || is_harmed || self.has_outage || has_bad_secret)
     }
 

@@ -53,6 +53,12 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         (returned, all) => format!("So far, {returned} of {all} Pods run"),
     };
     let new_pods = match (&report.details.stable, failure.cause) {
+        _ if group.secret_floor.is_some()
+            && matches!(failure.cause, Cause::Exit | Cause::Health) =>
+        {
+            ". A Secret or a watched file has changed too, and is not rolled back. If it is the cause, fix it \
+             first, because new Pods may not start"
+        }
         (None, _) => ". New Pods may start with the failed edit",
         (Some(_), Cause::Reload) => ", and new Pods start with it unless the Pod template changes",
         (Some(_), _) => ", and new Pods start with it",
@@ -77,22 +83,37 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     Some(lines)
 }
 
-/// Returns the outcome with its reason, and then the indented lines of the Pod's error that the reason does not have.
+/// Returns the outcome with its reason, and then the indented lines of the Pod's error, without repeating either.
 fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<String> {
+    // The Pod's error can be the reason or its end, together with the private text that the rollout state omits.
+    let details: Vec<&str> = error
+        .iter()
+        .filter(|line| !reason.contains(line.as_str()))
+        .map(|line| match line.strip_prefix(reason) {
+            Some(rest) => rest.trim_start_matches([':', ';', ' ']),
+            None => line,
+        })
+        .collect();
+    let is_repeated = |end: &str| {
+        details
+            .iter()
+            .any(|line| end.split(' ').all(|word| line.contains(word)))
+    };
+    let reason = match reason.split_once(": ") {
+        Some((start, end)) if is_repeated(end) => start,
+        _ => reason,
+    };
     let mut lines = vec![format!("{outcome}: {}.", reason.trim_end_matches('.'))];
+    lines.extend(details.iter().map(|line| format!("  {line}")));
     if error.is_empty() {
-        lines.push(format!(
-            "  To see the program's own error, run kubectl logs {pod}."
-        ));
-    }
-    for line in error.iter().filter(|line| !reason.contains(line.as_str())) {
-        // The Pod's message continues with the private text that the rollout state omits.
-        let rest = line
-            .strip_prefix(reason)
-            .map(|rest| rest.trim_start_matches([':', ';', ' ']));
-        lines.push(format!("  {}", rest.unwrap_or(line)));
+        lines.push(format!("  {}", log_hint(pod)));
     }
     lines
+}
+
+/// Returns the sentence that replaces an error that the command cannot show.
+pub(super) fn log_hint(pod: &str) -> String {
+    format!("To see the program's own error, run kubectl logs {pod}.")
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.
@@ -108,5 +129,31 @@ fn edited(report: &Report, group: &Group) -> String {
     match names.as_slice() {
         [name] => format!("ConfigMap {name}"),
         names => format!("ConfigMaps {}", names.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cause_appears_once() {
+        let lines = |reason, error: &str| cause_lines("Failed", reason, &[error.to_owned()], "a");
+        assert_eq!(
+            lines("line 1: typo", "line 1: typo"),
+            ["Failed: line 1: typo."]
+        );
+        assert_eq!(
+            lines("line 1", "line 1: typo"),
+            ["Failed: line 1.", "  typo"]
+        );
+        assert_eq!(
+            lines("CRITICAL: GET on port 80", "GET /a on port 80"),
+            ["Failed: CRITICAL.", "  GET /a on port 80"]
+        );
+        assert_eq!(
+            lines("hook: status 1", "typo"),
+            ["Failed: hook: status 1.", "  typo"]
+        );
     }
 }

@@ -19,6 +19,8 @@ pub(super) struct Report {
     /// The current content of the group's ConfigMaps.
     pub(super) latest: ConfigMapRevision,
     pub(super) owner: Owner,
+    /// The names of the group's Secrets that do not exist.
+    pub(super) absent_secrets: Vec<String>,
     /// The name of the canary's Pod.
     pub(super) canary: Option<String>,
     pub(super) details: Details,
@@ -132,8 +134,9 @@ impl Report {
                 self.explain(evidence)
             ),
             Verdict::Signaled(pods) => format!(
-                "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed a reload of the \
-                 current ConfigMaps and Secrets; add a reload that confirms, or run kubectl rollout restart",
+                "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed or not checked a \
+                 reload of the current ConfigMaps and Secrets; use a check and a reload that confirms, \
+                 or run kubectl rollout restart",
                 self.summary.members.len()
             ),
             Verdict::Rejected { pod, .. } => format!("a change failed on {pod}"),
@@ -179,7 +182,14 @@ impl Report {
         };
         let latest = self.latest.id();
         let waiting = self.summary.waiting.as_ref();
-        let next = waiting.map(|wait| format!("; {wait}")).unwrap_or_default();
+        let mut next = waiting.map(|wait| format!("; {wait}")).unwrap_or_default();
+        if let Some(Wait::Inputs(_)) = waiting {
+            next.extend(
+                self.absent_secrets
+                    .iter()
+                    .map(|name| format!("; Secret {name} does not exist")),
+            );
+        }
         if latest != group.target {
             let absent = group
                 .config_maps

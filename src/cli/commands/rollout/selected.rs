@@ -145,6 +145,7 @@ impl<'a> SelectedGroup<'a> {
             }
             secrets => (Some(secrets?), None),
         };
+        let (secrets, absent_secrets) = secrets.unzip();
         let mut summary = Summary::new(&state, &peers, workload, secrets);
         summary.problems.extend(unreadable);
         summary.problems.extend_from_slice(&self.problems);
@@ -154,6 +155,7 @@ impl<'a> SelectedGroup<'a> {
             summary,
             latest,
             owner,
+            absent_secrets: absent_secrets.unwrap_or_default(),
             canary: canary.map(|peer| peer.name.clone()),
             details: Details::default(),
         })
@@ -244,6 +246,14 @@ impl<'a> SelectedGroup<'a> {
             .filter(|(name, _)| named.is_none_or(|pods| pods.contains(name)))
             .max_by_key(|(_, pod)| created(pod))?;
         let settings = PodSettings::of(object.pod.clone()).parsed();
+        let uses_secrets = settings
+            .as_ref()
+            .is_some_and(|it| !rbac::names(it, ObjectKind::Secret).is_empty())
+            || report
+                .summary
+                .group
+                .as_ref()
+                .is_some_and(|it| !it.secrets.is_empty());
         // Invalid settings end the container, so they need no longer timeout.
         let timeout = settings.map_or(Duration::MAX, |settings| settings.rollout_timeout);
         let blocks = match waiting {
@@ -254,15 +264,26 @@ impl<'a> SelectedGroup<'a> {
         };
         Some(UnreadyPod {
             name: name.clone(),
-            diagnosis: self.diagnose(&cluster, name, pod).await?,
+            diagnosis: self.diagnose(&cluster, name, pod, uses_secrets).await?,
             blocks,
             timeout,
         })
     }
 
     /// Reads the Pod's status and log if its container is not running, and otherwise queries its kubesup.
-    async fn diagnose(&self, cluster: &Cluster, name: &str, pod: &Pod) -> Option<Diagnosis> {
+    async fn diagnose(
+        &self,
+        cluster: &Cluster,
+        name: &str,
+        pod: &Pod,
+        uses_secrets: bool,
+    ) -> Option<Diagnosis> {
         if let Some((container, mut diagnosis)) = Diagnosis::of_exit(pod) {
+            if uses_secrets {
+                // The log is not redacted, and the output of this command often ends up in the log of a pipeline.
+                diagnosis.output = vec![super::failure::log_hint(name)];
+                return Some(diagnosis);
+            }
             let log = timeout(QUERY_TIMEOUT, cluster.log(name, container, LOG_LINES)).await;
             let log = log.ok().flatten().unwrap_or_default();
             diagnosis.output = log.lines().map(truncate::line).collect();

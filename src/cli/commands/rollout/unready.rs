@@ -174,7 +174,8 @@ mod tests {
                     reason: String::new(),
                     output: Vec::new(),
                 },
-                update_timeout: timeout.map(Duration::from_secs),
+                blocks: timeout.and(Some(Blocked::Update)),
+                timeout: Duration::from_secs(timeout.unwrap_or(0)),
             };
             (0..1000).find(|seconds| pod.has_failed(first, Duration::from_secs(*seconds)))
         };

@@ -4,7 +4,7 @@ use kubesup_rollout::RolloutPhase::{Complete, Progressing, Unconfirmed};
 use kubesup_rollout::{Evidence, Verdict, Wait};
 use kubesup_service::Input;
 
-use crate::world::Edit::{New, Old, ReloadOnly, Typo};
+use crate::world::Edit::{New, Old, ReloadOnly, Typo, WrongPort};
 use crate::world::{CHART, Change, Image, Reload, SETUP, SecretSource, Setup, World, objects};
 
 #[test]
@@ -49,6 +49,23 @@ fn new_pod_starts_if_edit_closely_follows_release() {
     world.assert_settles(Unconfirmed, ReloadOnly);
     world.change(Change::Scale(4));
     world.within(15, |it| it.working().count() == 4);
+}
+
+#[test]
+fn new_pod_that_is_never_healthy_returns_to_stable_revision() {
+    for (edit, seconds) in [(WrongPort, 300), (Old, 20)] {
+        let mut world = World::new(Setup {
+            has_check: false,
+            ..SETUP
+        });
+        world.change(Change::Edit(WrongPort));
+        world.assert_settles(Unconfirmed, WrongPort);
+        world.change(Change::Delete(0));
+        world.run(30);
+        assert_eq!(world.working().count(), 2);
+        world.change(Change::Edit(edit));
+        world.within(seconds, |it| it.working().count() == 3);
+    }
 }
 
 #[test]
@@ -103,15 +120,49 @@ fn gate_waits_for_secret_despite_endpoint_churn() {
 }
 
 #[test]
-fn signaled_secret_is_unconfirmed() {
+fn signaled_or_unchecked_secret_is_unconfirmed() {
+    for (reload, has_check) in [(Reload::Signal, true), (Reload::Blind, false)] {
+        let mut world = World::new(Setup {
+            reload,
+            has_check,
+            secret: SecretSource::Files,
+            ..SETUP
+        });
+        world.change(Change::Secret);
+        world.within(30, |it| it.gate() != Progressing);
+        assert_eq!(world.verdict(), Verdict::Signaled(3));
+        world.change(Change::RestartPods);
+        world.assert_settles(Complete, Old);
+    }
+}
+
+#[test]
+fn gate_fails_if_edit_follows_harmful_secret() {
     let mut world = World::new(Setup {
-        reload: Reload::Signal,
         secret: SecretSource::Files,
         ..SETUP
     });
-    world.change(Change::Secret);
-    world.within(30, |it| it.gate() != Progressing);
-    assert_eq!(world.verdict(), Verdict::Signaled(3));
+    for change in [Change::BadSecret, Change::Edit(New)] {
+        world.change(change);
+        world.within(30, |it| matches!(it.verdict(), Verdict::Rejected { .. }));
+    }
+}
+
+#[test]
+fn gate_waits_for_harm_that_follows_promotion() {
+    let mut world = World::new(Setup {
+        has_leader: true,
+        ..SETUP
+    });
+    let previous = world.leader();
+    world.change(Change::Isolate(previous.unwrap()));
+    world.within(60, |it| it.leader().is_some() && it.leader() != previous);
+    world.run(1);
+    world.change(Change::Break(world.leader().unwrap()));
+    world.advance(std::time::Duration::from_secs(30), |it| {
+        it.gate() == Complete
+    });
+    assert_eq!(world.gate(), Progressing);
 }
 
 #[test]

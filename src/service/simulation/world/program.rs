@@ -73,6 +73,8 @@ pub enum Edit {
     SlowlyHarmful,
     /// A running program reloads it and works, but a start exits. The check passes it.
     ReloadOnly,
+    /// A running program reloads it and works, but a program that starts with it is unhealthy until it restarts.
+    WrongPort,
     /// The check rejects it.
     Rejected,
     /// A start exits, a confirming reload fails, and a signal has no effect.
@@ -93,6 +95,7 @@ static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::ne
     let bad = [
         SlowlyHarmful,
         ReloadOnly,
+        WrongPort,
         Rejected,
         Typo,
         Unhealthy,
