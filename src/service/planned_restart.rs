@@ -10,6 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Lifecycle, RestartPermit};
 use kubesup_state::{ClusterState, Leader, ObservedState, ServiceMember};
 
@@ -247,11 +248,16 @@ impl RestartGate {
         if !holds_edit && !situation.program.wants_restart() {
             return self.forget(situation);
         }
+        // The program has applied the new leader, and the edit must still wait for its turn.
+        self.leader_changed &= !situation.program.has_loaded();
         if situation.is_stopping || self.turn(situation) == RestartTurn::Wait {
             return GateAction::Nothing;
         }
         if holds_edit {
             return GateAction::ReleaseEdit;
+        }
+        if self.is_failing_leader(situation) {
+            return GateAction::StepDown;
         }
         let group = self.disrupted_group(situation);
         let permit = if !group.is_some_and(|group| group.has_ready_peer) {
@@ -265,6 +271,17 @@ impl RestartGate {
         self.previous_waves = self.previous_waves.or(self.waves);
         self.reset();
         GateAction::Restart(permit)
+    }
+
+    /// Returns whether this member leads other members, and has stopped working. A program that hangs would keep the
+    /// Lease for its whole shutdown timeout.
+    fn is_failing_leader(&mut self, situation: &Situation<'_>) -> bool {
+        situation.leadership.leader_term().is_some()
+            && !self.leader_changed
+            && matches!(situation.program.condition(), Condition::Failing(_))
+            && self
+                .group(situation)
+                .is_some_and(|group| group.wave_count > 1)
     }
 
     fn reset(&mut self) {
@@ -308,7 +325,7 @@ impl RestartGate {
 
     /// Returns whether a restart may begin. Otherwise, sets the timer and logs the reason.
     pub(super) fn turn(&mut self, situation: &mut Situation<'_>) -> RestartTurn {
-        if self.leader_changed || self.may_begin(situation) {
+        if (self.leader_changed && situation.program.wants_restart()) || self.may_begin(situation) {
             RestartTurn::Now
         } else {
             RestartTurn::Wait

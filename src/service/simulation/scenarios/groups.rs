@@ -133,3 +133,33 @@ fn fix_reaches_majority_after_quorum_is_lost() {
         world.within(1200, |it| it.all_run(New));
     }
 }
+
+#[test]
+fn edit_does_not_delay_replacement_of_hung_leader() {
+    let mut world = World::new(Setup {
+        has_leader: true,
+        needs: Needs::Leader,
+        reload: Reload::Restart,
+        ..SETUP
+    });
+    world.change(Change::Hang(world.leader().unwrap()));
+    world.run(13);
+    world.change(Change::Edit(New));
+    world.within(32, |it| it.leader().is_some());
+}
+
+#[test]
+fn failover_does_not_release_restart_that_waits_for_slot() {
+    let mut world = World::new(Setup {
+        has_leader: true,
+        replicas: 4,
+        ..SETUP
+    });
+    world.change(Change::Break(0));
+    world.run(20);
+    world.change(Change::Secret);
+    world.run(20);
+    world.change(Change::Isolate(world.leader().unwrap()));
+    world.run(60);
+    assert!(world.log.restarts.is_empty());
+}

@@ -87,6 +87,8 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             NewPodStarts,
             ServesGoodEdit,
             Converges,
+            Recovers,
+            UpToDate,
         ],
     ),
     (
@@ -135,7 +137,13 @@ impl World {
             _ => &history.targets,
         };
         match excuse {
-            Excuse::StalledUpdate => setup.has_canary && self.is_updating(),
+            Excuse::StalledUpdate => {
+                // The old Pods can already be gone when the last new Pod fails with the edit.
+                let is_last = pod.is_some_and(|it| {
+                    it.history.edit_in_update == Some(latest) && it.history.proven.is_none()
+                });
+                setup.has_canary && (self.is_updating() || (guarantee == RollsBack && is_last))
+            }
             Excuse::StaleView if guarantee == Floor => {
                 self.now < history.resized_at + self.view_delay()
             }
@@ -230,7 +238,8 @@ impl World {
                 let needs_peers = setup.reload == Reload::Restart || self.secret() > 0;
                 setup.has_canary && needs_peers && self.working().count() < self.spec.replicas
             }
-            Excuse::StateOverridden if guarantee == Converges => {
+            Excuse::StateOverridden if guarantee == Recovers => history.forged_at.is_some(),
+            Excuse::StateOverridden if matches!(guarantee, Converges | UpToDate) => {
                 !self.is_applicable(latest)
                     && history.has(history.edited_at, |it| it == Change::Promote)
             }

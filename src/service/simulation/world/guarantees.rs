@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_rollout::{RolloutPhase, RolloutState};
+use kubesup_rollout::{RolloutPhase, RolloutState, Verdict};
 
 use super::pod::Pod;
 use super::program::Content;
@@ -61,7 +61,7 @@ pub enum Guarantee {
     Recovers,
     /// In the end, Pods that worked before a bad edit work again.
     RollsBack,
-    /// In the end, all Pods serve the latest edit if it is good, and the gate does not report a failure.
+    /// In the end, all Pods serve the latest edit if it is good, and the gate reports no false failure.
     ServesGoodEdit,
     /// In the end, working programs have the latest Secret and members, even if an edit is rejected or has failed.
     UpToDate,
@@ -119,6 +119,9 @@ impl World {
         let started_at = pod.container.as_ref().unwrap().started_at;
         let is_veteran =
             started_at < self.history.settled_at && pod.history.files.contains(&Edit::Old);
+        if self.is_updating() {
+            self.pods[index].history.edit_in_update = Some(edit);
+        }
         let history = &mut self.pods[index].history;
         if is_working && is_latest {
             history.witnessed = Some(edit);
@@ -388,7 +391,10 @@ impl World {
                 |guarantee, holds: bool| unmet.extend((!holds).then_some((guarantee, Some(index))));
             if self.is_applicable(latest) {
                 require(Guarantee::Recovers, is_well(pod));
-                let is_served = pod.loaded() == Some(latest) && gate != RolloutPhase::Failed;
+                let is_leaderless =
+                    matches!(self.verdict(), Verdict::NoLeader(_)) && self.leader().is_none();
+                let is_served =
+                    pod.loaded() == Some(latest) && (gate != RolloutPhase::Failed || is_leaderless);
                 require(Guarantee::ServesGoodEdit, is_served || !is_well(pod));
             } else if has_good_past(pod) || has_canary && current().any(|it| has_good_past(it.1)) {
                 require(Guarantee::RollsBack, is_well(pod));

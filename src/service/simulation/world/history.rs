@@ -85,6 +85,8 @@ pub struct PodHistory {
     pub targets: BTreeSet<Edit>,
     /// The edits that the Pod has ever had on disk, in order.
     pub files: Vec<Edit>,
+    /// The last of them that was written during a rolling update.
+    pub edit_in_update: Option<Edit>,
     /// When the last of them was written.
     pub written_at: Duration,
     /// The files for which the program was last started or reloaded.
