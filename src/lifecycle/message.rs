@@ -115,7 +115,6 @@ pub struct Delivery {
     /// The environment for the next process.
     pub environment: EnvironmentDigest,
     /// Whether a restart replaces a reload that reports no result, because the program may not be able to reload yet.
-    /// It replaces any reload of a process that has never passed its health check.
     pub prefers_restart: bool,
     /// Whether the `install` hook has already succeeded for this package.
     pub is_installed: bool,
@@ -126,6 +125,8 @@ pub struct Delivery {
 /// The effect of a delivery on the program's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum DeliveryKind {
+    /// The stable revision replaces one with which the program has never worked.
+    Return,
     /// The role stays the same.
     #[default]
     Change,

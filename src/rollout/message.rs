@@ -207,7 +207,7 @@ pub struct AttemptSpec {
     /// A number that changes with each attempt. The service then reports a new [`AttemptProgress`].
     pub number: u64,
     /// Whether the program must restart if its reload reports no result, because it never worked with the previous
-    /// revision and may not handle signals yet. A process that has never been healthy restarts with any reload.
+    /// revision and may not handle signals yet.
     pub prefers_restart: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,

@@ -93,6 +93,10 @@ struct Supervisor {
 }
 
 /// The event that woke the loop.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "the loop handles one value at a time"
+)]
 enum Wake {
     /// An input for the service.
     Input(Input),

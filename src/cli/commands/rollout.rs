@@ -60,8 +60,8 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
     let started = Instant::now();
     let group = SelectedGroup::new(arguments, process_env).await?;
     let done = match arguments.action {
-        Action::Status(output) => status(&group, output).await,
-        Action::Wait(timeout) => wait(&group, started, timeout).await,
+        Action::Status(output) => Box::pin(status(&group, output)).await,
+        Action::Wait(timeout) => Box::pin(wait(&group, started, timeout)).await,
         Action::Retry => change(&group, RolloutState::retry, "retrying").await,
         Action::Promote => change(&group, RolloutState::promote, "promoted").await,
     };

@@ -58,7 +58,15 @@ impl Lifecycle {
             {
                 self.loaded.restart_requested();
             }
-            DeliveryKind::Promotion | DeliveryKind::Change => {}
+            // A reload can succeed without undoing the setting that keeps a new process from working.
+            DeliveryKind::Return
+                if self.has_check()
+                    && !self.reconfigure.was_healthy
+                    && !self.differing_data(&delivery.files).is_empty() =>
+            {
+                self.loaded.restart_requested();
+            }
+            DeliveryKind::Promotion | DeliveryKind::Return | DeliveryKind::Change => {}
         }
         if is_unchanged {
             self.record_unchanged_render(change, commands);

@@ -83,23 +83,15 @@ impl Lifecycle {
     /// leader.
     pub(super) fn method_for(&self, files: &Files, prefers_restart: bool) -> ReconfigureKind {
         // The `file-updated` hook reports a result.
-        let is_stuck =
+        let is_signaled =
             || prefers_restart && !self.loaded.changed_for(Hook::Reconfigure, files).is_empty();
         match self.policy.reconfigure {
-            // A reload can succeed without undoing the setting that keeps a new process from working.
-            _ if is_stuck()
-                && self.has_check()
-                && !self.reconfigure.was_healthy
-                && !self.is_urgent =>
-            {
-                ReconfigureKind::Restart
-            }
             ReconfigureKind::Signal | ReconfigureKind::None
                 if !self.is_urgent && self.can_confirm(files) =>
             {
                 ReconfigureKind::Setting
             }
-            ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent || is_stuck() => {
+            ReconfigureKind::Signal | ReconfigureKind::None if self.is_urgent || is_signaled() => {
                 ReconfigureKind::Restart
             }
             kind => kind,

@@ -405,6 +405,10 @@ impl Configuration {
         }
         let kind = if is_promotion {
             DeliveryKind::Promotion
+        } else if self.prefers_restart(&update)
+            && self.revisions.stable() == Some(update.revision.config_maps.id())
+        {
+            DeliveryKind::Return
         } else {
             DeliveryKind::Change
         };

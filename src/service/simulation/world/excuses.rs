@@ -204,24 +204,7 @@ impl World {
                 }
             }
 
-            Excuse::Coincidence => {
-                let is_alternative = |(_, pod): (_, &Pod)| {
-                    let other = pod
-                        .history
-                        .announced
-                        .map(|it| it.edit)
-                        .filter(|it| *it != latest);
-                    other.is_some_and(|it| pod.is_available() || self.runs_out_of_memory(it))
-                };
-                let has_failed = history
-                    .failed_at
-                    .get(&latest)
-                    .is_some_and(|at| history.settled_at <= *at);
-                let lost_access =
-                    history.has(history.edited_at, |it| matches!(it, Change::Access(..)));
-                let has_waited = lost_access && setup.reload == Reload::Restart;
-                setup.has_canary && (has_failed || has_waited) && self.active().any(is_alternative)
-            }
+            Excuse::Coincidence => self.is_coincidence(),
             Excuse::UndoneRelease => {
                 let is_return = history
                     .templates
@@ -267,6 +250,25 @@ impl World {
                     || history.has(history.recovered_at, |it| matches!(it, Change::Access(..)))
             }
         }
+    }
+
+    fn is_coincidence(&self) -> bool {
+        let (history, setup, latest) = (&self.history, self.setup, self.latest());
+        let is_alternative = |(_, pod): (_, &Pod)| {
+            let other = pod
+                .history
+                .announced
+                .map(|it| it.edit)
+                .filter(|it| *it != latest);
+            other.is_some_and(|it| pod.is_available() || self.runs_out_of_memory(it))
+        };
+        let has_failed = history
+            .failed_at
+            .get(&latest)
+            .is_some_and(|at| history.settled_at <= *at);
+        let lost_access = history.has(history.edited_at, |it| matches!(it, Change::Access(..)));
+        let has_waited = lost_access && setup.reload == Reload::Restart;
+        setup.has_canary && (has_failed || has_waited) && self.active().any(is_alternative)
     }
 
     fn has_overdue_restart(&self, pod: &Pod) -> bool {
