@@ -349,7 +349,7 @@ fn wait_needs_desired_pods_and_finished_update() {
     group.updated(0, 3);
     let outcome = group.run(&["status"]);
     assert_outcome(&outcome, 0, "3 desired, update is paused");
-    assert_outcome(&outcome, 0, "kubesup rollout promote");
+    assert_outcome(&outcome, 0, "kubectl rollout resume");
 }
 
 #[test]
