@@ -84,9 +84,8 @@ fn canary_that_is_killed_at_any_step_fails_edit() {
     let canary = group.hold("health-check new *", "new");
     group.hold(&format!("check new demo-[!{canary}]"), "new");
     group.restart(canary);
-    group.expect_status(&format!(
-        "failed on demo-{canary} and is being rolled back: the container exited"
-    ));
+    group.expect_status(&format!("failed on demo-{canary} and "));
+    group.expect_status("rolled back: the container exited");
     group.release();
     group.settle("Failed", "old");
 }
