@@ -175,7 +175,7 @@ pub(crate) fn rolls_out_files(settings: &Settings) -> bool {
         && files.any(|it| it.kind == ObjectKind::ConfigMap)
 }
 
-/// A missing part of the evidence that makes an edit stable without a start.
+/// A missing part of the evidence that makes an edit stable without a restart.
 struct Gap {
     key: Key,
     cause: &'static str,

@@ -7,7 +7,7 @@
 //! | `copies` | Which revision replaces a failed revision. |
 //! | `retry` | When a failed revision gets another attempt. |
 //! | `secrets` | When a Secret may be loaded. |
-//! | `report` | What the member's row says about its evidence, its Secrets and its role. |
+//! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
 

@@ -166,7 +166,7 @@ pub enum Outcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Evidence {
-    /// On this member, a start reads the same files as with a revision that had enough evidence.
+    /// On this member, startup reads the same files as with a revision that had enough evidence.
     Unneeded,
     /// The program confirmed the reload, but no check has passed.
     NoCheck,

@@ -50,7 +50,7 @@ pub struct Summary {
 
 /// The number of members whose promotion must fail before `kubesup rollout status --wait` fails.
 ///
-/// A single failure can be the fault of that Pod.
+/// A single failure can be specific to that Pod.
 const FAILED_PROMOTIONS: usize = 2;
 
 /// The result of `kubesup rollout status --wait`.

@@ -273,7 +273,7 @@ impl RestartGate {
         GateAction::Restart(permit)
     }
 
-    /// Returns whether this member leads other members, and has stopped working. A program that hangs would keep the
+    /// Returns whether this member is a leader with peers, and has stopped working. A program that hangs would keep the
     /// Lease for its whole shutdown timeout.
     fn is_failing_leader(&mut self, situation: &Situation<'_>) -> bool {
         situation.leadership.leader_term().is_some()

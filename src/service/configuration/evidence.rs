@@ -13,12 +13,12 @@ pub(super) struct PassedSteps {
     pub(super) checked: Option<ConfigMapRevisionId>,
     /// The program started with it, or confirmed the reload of all its files.
     pub(super) applied: Option<ConfigMapRevisionId>,
-    /// A start reads the same files with it as with an earlier revision that had enough evidence.
+    /// Startup reads the same files with it as with an earlier revision that had enough evidence.
     equivalent: Option<ConfigMapRevisionId>,
     /// The last Secrets that the program started with, that passed a check and a confirmed reload, or that needed no
     /// reload.
     pub(super) secrets: Option<SecretsId>,
-    /// Whether the program has been told to reload a Secret since it started.
+    /// Whether kubesup has requested the reload of a Secret since the program started.
     pub(super) has_reloaded_secrets: bool,
 }
 

@@ -23,7 +23,7 @@ pub enum Guarantee {
     OneCanary,
     /// No working member applies an edit during the workload's update.
     NoEditDuringUpdate,
-    /// A bad edit never becomes stable, nor does an edit that prevents a start and lacks evidence.
+    /// A bad edit never becomes stable, nor does an edit that prevents startup and lacks evidence.
     StableWorks,
     /// A container that has long run the group's revision never loads a forged revision.
     NoForgery,
@@ -52,9 +52,9 @@ pub enum Guarantee {
     /// Time passes.
     NoBusyLoop,
     /// In the end, the gate succeeds only if every available Pod has loaded the latest edit and Secret, and a
-    /// leader is promoted if the group needs one. A reload hook that hides a refusal is not covered.
+    /// leader is promoted if the group needs one. A reload hook that hides a failed reload is not covered.
     TrueSuccess,
-    /// In the end, a new Pod starts although the latest edit prevents a start, and reports that in an Event. An edit
+    /// In the end, a new Pod starts although the latest edit prevents startup, and reports that in an Event. An edit
     /// that a check and a confirmed reload have both passed is not covered.
     NewPodStarts,
     /// In the end, all Pods work if the latest edit is good.
@@ -257,7 +257,7 @@ impl World {
             && matches!(self.setup.reload, Reload::Signal | Reload::Blind)
     }
 
-    /// Returns whether both the check and a confirmed reload pass the edit, although it prevents a start.
+    /// Returns whether both the check and a confirmed reload pass the edit, although it prevents startup.
     pub(super) fn is_wrongly_passed(&self, edit: Edit) -> bool {
         let is_confirmed = matches!(
             (edit, self.setup.reload),
@@ -266,7 +266,7 @@ impl World {
         self.setup.has_check && is_confirmed
     }
 
-    /// Adds a Pod to a working group whose latest edit prevents a start.
+    /// Adds a Pod to a working group whose latest edit prevents startup.
     pub fn check_new_pod(&mut self) {
         let (replicas, targets) = (self.spec.replicas, &self.history.targets);
         let is_whole = !self.is_updating() && replicas > 0 && self.working().count() == replicas;

@@ -71,7 +71,7 @@ pub enum Edit {
     StartOnly,
     /// The program becomes unhealthy 5 s before the end of its second stability window.
     SlowlyHarmful,
-    /// A running program reloads it and works, but a start exits. The check passes it.
+    /// A running program reloads it and works, but a new process exits. The check passes it.
     ReloadOnly,
     /// A running program reloads it and works, but a program that starts with it is unhealthy until it restarts.
     WrongPort,
