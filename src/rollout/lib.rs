@@ -105,6 +105,7 @@
 mod blob;
 mod client;
 mod error;
+mod evidence;
 mod id;
 mod member;
 mod message;
@@ -120,6 +121,7 @@ mod workload;
 
 pub use blob::Blob;
 pub use error::{ErrorKind, RolloutError};
+pub use evidence::{Evidence, TestResults};
 pub use id::{ConfigMapRevisionId, PodId, SecretsId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
@@ -133,8 +135,8 @@ pub use revision::{
 };
 pub use settings::RolloutSettings;
 pub use state::{
-    Canary, CommandError, Context, Evidence, Failure, Group, Load, Outcome, Role, RolloutPhase,
-    RolloutState, Row, Slot, StableTemplate, Stage, StateError,
+    Canary, CommandError, Context, Failure, Group, Load, Outcome, Role, RolloutPhase, RolloutState,
+    Row, Slot, StableTemplate, Stage, StateError,
 };
 pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Verdict, Wait};
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, Evidence, Failure, Load, Owner, Patch, Peer, PodId,
-    Role, RolloutError, RolloutSettings, RolloutState, SecretsId, StateError, StoredCopyError,
-    TemplateHash, Wait,
+    ConfigMapRevision, ConfigMapRevisionId, Failure, Load, Owner, Patch, Peer, PodId, Role,
+    RolloutError, RolloutSettings, RolloutState, SecretsId, StateError, StoredCopyError,
+    TemplateHash, TestResults, Wait,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -85,8 +85,8 @@ pub struct Local {
     pub exit_cause: Option<String>,
     /// The attempted revision, if the program started with it or confirmed its reload.
     pub applied: Option<ConfigMapRevisionId>,
-    /// The attempted revision, and the evidence that a new Pod can start with it.
-    pub evidence: Option<(ConfigMapRevisionId, Evidence)>,
+    /// The attempted revision, and its results in this container.
+    pub results: Option<(ConfigMapRevisionId, TestResults)>,
     /// The sorted names of the Secrets, including optional ones.
     pub secret_names: Arc<[String]>,
     /// The latest Secrets, after the debounce period.

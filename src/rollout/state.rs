@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use crate::id::Digest;
 use crate::{
-    Cause, ConfigMapRevisionId, Peer, PodId, RolloutSettings, STATE_ANNOTATION, SecretsId,
-    TemplateHash, TemplateId, Workload, WorkloadRef,
+    Cause, ConfigMapRevisionId, Evidence, Peer, PodId, RolloutSettings, STATE_ANNOTATION,
+    SecretsId, TemplateHash, TemplateId, Workload, WorkloadRef,
 };
 
 /// The version of the JSON format.
@@ -160,33 +160,6 @@ pub enum Outcome {
     Applied,
     /// The program worked until it loaded a Secret, and has not recovered.
     Broken,
-}
-
-/// What a member knows about whether a new Pod can start with a revision. The greatest value decides for the group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Evidence {
-    /// On this member, startup reads the same files as with a revision that had enough evidence.
-    Unneeded,
-    /// The program confirmed the reload, but no check has passed.
-    NoCheck,
-    /// A check has passed, but the program has not confirmed a reload.
-    NoReload,
-    /// The files were only written or signaled.
-    NoCheckOrReload,
-    /// The `install` hook has not run with the revision.
-    NoInstall,
-    /// The program of this Pod could not start with the revision.
-    FailedStart,
-    /// The program started with the revision, or the revision passed a check and a confirmed reload.
-    Tested,
-}
-
-impl Evidence {
-    /// Returns whether the revision may become stable.
-    pub fn is_enough(self) -> bool {
-        matches!(self, Evidence::Unneeded | Evidence::Tested)
-    }
 }
 
 /// A member's result with the inputs that have no canary and no rollback.

@@ -349,7 +349,7 @@ impl Rollout {
             written: written.map(|it| it.config_maps.clone()),
             exit_cause: self.local.exit_cause.clone(),
             applied: configuration.applied(),
-            evidence: configuration.evidence(),
+            results: configuration.results(),
             secret_names: Arc::clone(&latest.secret_names),
             secrets_id: latest.secrets,
             load,

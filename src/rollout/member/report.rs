@@ -7,23 +7,14 @@ use crate::{
 };
 
 impl Member {
-    /// Returns the service's evidence for the attempted revision, with what only the member and the group know.
+    /// Returns the evidence for the attempted revision, from the results of the service, the Pod and the group.
     pub(super) fn evidence(&self, revision: ConfigMapRevisionId) -> Option<Evidence> {
-        let (reported, evidence) = self.local.evidence?;
-        if reported != revision {
-            None
-        } else if evidence.is_enough() {
-            Some(evidence)
-        } else if self.failed_start == Some(revision) {
-            Some(Evidence::FailedStart)
-        } else if self
+        let (reported, mut results) = self.local.results?;
+        results.has_failed_start = self.failed_start == Some(revision);
+        results.is_revert = self
             .group()
-            .is_some_and(|it| it.target == revision && it.is_revert())
-        {
-            Some(Evidence::Unneeded)
-        } else {
-            Some(evidence)
-        }
+            .is_some_and(|it| it.target == revision && it.is_revert());
+        (reported == revision).then(|| results.evidence())
     }
 
     /// Returns the event for a container that has just become healthy, if it had to use an older revision.

@@ -1,6 +1,6 @@
-//! Decides whether a member has evidence that a new Pod can start with a revision of the ConfigMaps.
+//! Tracks the steps that the ConfigMaps and the Secrets have passed, from which their evidence follows.
 
-use kubesup_rollout::{ConfigMapRevisionId, Evidence, SecretsId};
+use kubesup_rollout::{ConfigMapRevisionId, SecretsId, TestResults};
 
 /// The last revision that has passed each step in this container.
 #[derive(Debug, Default)]
@@ -15,11 +15,12 @@ pub(super) struct PassedSteps {
     pub(super) applied: Option<ConfigMapRevisionId>,
     /// Startup reads the same files with it as with an earlier revision that had enough evidence.
     equivalent: Option<ConfigMapRevisionId>,
-    /// The last Secrets that the program started with, that passed a check and a confirmed reload, or that needed no
-    /// reload.
+    /// The last Secrets that had enough evidence.
     pub(super) secrets: Option<SecretsId>,
     /// Whether kubesup has requested the reload of a Secret since the program started.
     pub(super) has_reloaded_secrets: bool,
+    /// Whether a Secret has changed the files on disk since they last passed the check.
+    pub(super) has_unchecked_secrets: bool,
 }
 
 /// A write that replaces one revision with another.
@@ -34,23 +35,33 @@ pub(super) struct Edit {
 }
 
 impl PassedSteps {
-    /// Decides what counts as evidence. The member adds that the program must then stay healthy.
-    pub(super) fn evidence(&self, revision: ConfigMapRevisionId) -> Evidence {
+    /// Returns the results of a revision of the ConfigMaps.
+    pub(super) fn results(&self, revision: ConfigMapRevisionId) -> TestResults {
         let has = |step| step == Some(revision);
-        match (has(self.checked), has(self.applied)) {
-            _ if has(self.installed) && has(self.started) => Evidence::Tested,
-            _ if has(self.equivalent) => Evidence::Unneeded,
-            _ if !has(self.installed) => Evidence::NoInstall,
-            (true, true) => Evidence::Tested,
-            (true, false) => Evidence::NoReload,
-            (false, true) => Evidence::NoCheck,
-            (false, false) => Evidence::NoCheckOrReload,
+        TestResults {
+            needs_install: !has(self.installed),
+            has_started: has(self.started),
+            is_checked: has(self.checked),
+            is_confirmed: has(self.applied),
+            is_equivalent: has(self.equivalent),
+            ..TestResults::default()
+        }
+    }
+
+    /// Returns the results of the Secrets that the program has loaded.
+    pub(super) fn secret_results(&self, is_confirmed: bool) -> TestResults {
+        TestResults {
+            is_checked: !self.has_unchecked_secrets,
+            is_confirmed,
+            is_equivalent: !self.has_reloaded_secrets,
+            ..TestResults::default()
         }
     }
 
     /// Gives the new revision each result that the edit cannot affect. `stable` is the group's stable revision.
     pub(super) fn carry_over(&mut self, edit: Edit, stable: Option<ConfigMapRevisionId>) {
-        let was_enough = stable == Some(edit.from) || self.evidence(edit.from).is_enough();
+        let was_enough =
+            stable == Some(edit.from) || self.results(edit.from).evidence().is_enough();
         let (from, to) = (Some(edit.from), Some(edit.to));
         if !edit.changes_install && (was_enough || self.installed == from) {
             self.installed = to;

@@ -433,6 +433,11 @@ impl Configuration {
         }
         if update.is_checked {
             self.passed.checked = Some(to);
+            self.passed.has_unchecked_secrets = false;
+        } else if self.written().map(|it| it.secrets) != Some(update.revision.secrets)
+            && self.updater.files() != rendered.tracked
+        {
+            self.passed.has_unchecked_secrets = true;
         }
     }
 

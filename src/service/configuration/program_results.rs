@@ -89,7 +89,12 @@ impl Configuration {
             if !status.signaled && !facts.program.has_unloaded_files() {
                 self.passed.applied = Some(delivered.revision.config_maps.id());
             }
-            if !self.passed.has_reloaded_secrets || (self.has_passed_check && !status.signaled) {
+            if self
+                .passed
+                .secret_results(!status.signaled)
+                .evidence()
+                .is_enough()
+            {
                 self.passed.secrets = Some(delivered.revision.secrets);
             }
         }

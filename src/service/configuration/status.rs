@@ -6,7 +6,7 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
-use kubesup_rollout::{ConfigMapRevisionId, Evidence};
+use kubesup_rollout::{ConfigMapRevisionId, TestResults};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings};
 use kubesup_state::pod::probes::ProbeTiming;
@@ -318,10 +318,10 @@ impl Configuration {
         self.passed.applied.filter(|applied| *applied == attempted)
     }
 
-    /// Returns the attempted ConfigMaps, and the evidence that a new Pod can start with them.
-    pub(crate) fn evidence(&self) -> Option<(ConfigMapRevisionId, Evidence)> {
+    /// Returns the attempted ConfigMaps, and their results in this container.
+    pub(crate) fn results(&self) -> Option<(ConfigMapRevisionId, TestResults)> {
         let attempted = self.revisions.attempt()?.config_maps.id();
-        Some((attempted, self.passed.evidence(attempted)))
+        Some((attempted, self.passed.results(attempted)))
     }
 
     /// Returns the cluster state on disk, and the own copy if it differs, once the program has been healthy.
