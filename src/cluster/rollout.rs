@@ -79,6 +79,15 @@ pub struct GroupRollout {
     name: String,
 }
 
+/// The result of [`GroupRollout::read_secrets`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CurrentSecrets {
+    /// The ID of their content.
+    pub id: SecretsId,
+    /// The names of the Secrets that do not exist.
+    pub absent: Vec<String>,
+}
+
 impl GroupRollout {
     /// Creates a handle for the group of a peer Service.
     pub fn new(client: Client, namespace: &str, service: &str, group: &str) -> GroupRollout {
@@ -184,11 +193,8 @@ impl GroupRollout {
         compute(|| ConfigMapRevision::new(contents)).await
     }
 
-    /// Reads the Secrets, and returns only their ID and the names of those that do not exist.
-    pub async fn read_secrets(
-        &self,
-        names: &[String],
-    ) -> Result<(SecretsId, Vec<String>), RolloutError> {
+    /// Reads the Secrets, and discards their values.
+    pub async fn read_secrets(&self, names: &[String]) -> Result<CurrentSecrets, RolloutError> {
         let (mut secrets, mut absent) = (Vec::new(), Vec::new());
         for name in names {
             if let Some(secret) = self.read_named::<Secret>(name, &SECRETS).await? {
@@ -203,7 +209,10 @@ impl GroupRollout {
             }
         }
         let secrets = secrets.iter().map(|(uid, data)| (uid.as_str(), data));
-        Ok((SecretsId::of(names, secrets), absent))
+        Ok(CurrentSecrets {
+            id: SecretsId::of(names, secrets),
+            absent,
+        })
     }
 
     /// Reads the members from the EndpointSlices of the peer Service.

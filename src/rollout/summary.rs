@@ -66,7 +66,7 @@ pub enum Verdict {
     /// As `Complete`, but the revision is not stable, because it has only this evidence.
     Unconfirmed(Evidence),
     /// The rollout has ended, but this many programs have not confirmed the revision, or have [`Load::Unconfirmed`].
-    Signaled(usize),
+    UnconfirmedLoad(usize),
     /// The revision has failed.
     Failed,
     /// The revision waits for the user, because its release was undone.
@@ -88,7 +88,7 @@ impl Verdict {
         match self {
             Verdict::Progressing | Verdict::Held => RolloutPhase::Progressing,
             Verdict::Complete | Verdict::NoReplicas => RolloutPhase::Complete,
-            Verdict::Unconfirmed(_) | Verdict::Signaled(_) => RolloutPhase::Unconfirmed,
+            Verdict::Unconfirmed(_) | Verdict::UnconfirmedLoad(_) => RolloutPhase::Unconfirmed,
             Verdict::Failed | Verdict::Rejected { .. } | Verdict::NoLeader(_) => {
                 RolloutPhase::Failed
             }
@@ -361,13 +361,13 @@ impl Summary {
         {
             return Verdict::NoLeader(failed);
         }
-        let signaled =
+        let unconfirmed =
             pods(&|_, row| row.outcome == Outcome::Signaled || row.load == Load::Unconfirmed);
         match (&self.waiting, missing_evidence(group, &self.members)) {
             (Some(Wait::Undone), _) => Verdict::Held,
             (Some(_), _) => Verdict::Progressing,
             (None, Some(evidence)) => Verdict::Unconfirmed(evidence),
-            (None, None) if !signaled.is_empty() => Verdict::Signaled(signaled.len()),
+            (None, None) if !unconfirmed.is_empty() => Verdict::UnconfirmedLoad(unconfirmed.len()),
             (None, None) => Verdict::Complete,
         }
     }

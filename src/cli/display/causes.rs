@@ -4,8 +4,8 @@ use std::collections::HashSet;
 use std::fmt;
 
 use kubesup_service::status_body::CheckBody;
-use serde_json::json;
 
+use super::changes;
 use super::status::{Status, name};
 use crate::commands::rollout::program_error::program_error;
 
@@ -98,7 +98,7 @@ fn cause<'a>(status: &Status, check: &'a CheckBody, reason: &'a str) -> Cause<'a
 fn complete_error(status: &Status, summary: &str) -> Option<String> {
     let config_maps = status.revisions.latest.as_ref()?.id.split('-').next()?;
     let revision = serde_json::from_value(config_maps.into()).ok()?;
-    let history = json!({"changes": status.last_changes}).to_string();
+    let history: Vec<_> = status.last_changes.iter().map(changes::parse).collect();
     let line = program_error(&history, revision, summary).pop()?;
     if abbreviates(summary, &line) {
         return Some(line);

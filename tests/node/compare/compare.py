@@ -158,12 +158,6 @@ def describe(result: Result) -> dict[str, str]:
     }
 
 
-def verdict(result: Result, violations: list[str]) -> str:
-    if violations:
-        return "FAIL"
-    return "expected failure" if result.known_bugs else "pass"
-
-
 def print_markdown(header: list[str], rows: list[list[str]]) -> None:
     widths = [max(map(len, column)) for column in zip(header, *rows, strict=True)]
     for row in [header, ["-" * width for width in widths], *rows]:
@@ -173,7 +167,7 @@ def print_markdown(header: list[str], rows: list[list[str]]) -> None:
 def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) -> None:
     header = ["Scenario", "Way", *describe(Result()), "Result"]
     rows = [
-        [name, way.value, *describe(result).values(), verdict(result, violations[name, way])]
+        [name, way.value, *describe(result).values(), "FAIL" if violations[name, way] else "pass"]
         for (name, way), result in results.items()
     ]
     print_markdown(header, rows)
@@ -185,8 +179,6 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
                 amount = f"{allowance.seconds:.0f} s more {subject}"
                 control = control_of(name, way).value
                 print(f"{name}:{way.value} allows {amount} than {control}, because {allowance.reason}.")
-        for bug in result.known_bugs:
-            print(f"{name}:{way.value} has an expected failure: {bug}.")
 
 
 def print_logs_in_ci(directory: Path) -> None:

@@ -8,7 +8,7 @@ import os
 import re
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from http.client import HTTPException
 from pathlib import Path
@@ -124,7 +124,6 @@ class Result:
     error_allowance: Allowance | None = None
     time_allowance: Allowance | None = None
     violations: list[str] = field(default_factory=list)
-    known_bugs: list[str] = field(default_factory=list)
     """The descriptions of the expected failures that occurred."""
 
     def stop_and_count(self, load: Load) -> None:
@@ -209,22 +208,6 @@ class Trial(BaseTrial):
     def allow_program_restarts(self, count: int) -> None:
         """Allows restarts inside the containers, in total."""
         self.result.allowed_program_restarts = count
-
-    @contextlib.contextmanager
-    def expected_failure(self, bug: str, violation: str) -> Iterator[None]:
-        """Expects that a known bug in kubesup ends the block with a violation that matches a pattern."""
-        if self.way is not Way.KUBESUP:
-            yield
-            return
-        try:
-            yield
-        except Violation as error:
-            if not re.search(violation, str(error)):
-                raise
-            self.log(f"expected failure: {error}")
-            self.result.known_bugs.append(bug)
-        else:
-            raise Violation(f"an expected failure did not occur; remove it if this bug is fixed: {bug}")
 
     def compare_release_time(self, extra_seconds: float, because: str) -> None:
         """Requires that the releases take no longer than without kubesup, apart from an allowance."""

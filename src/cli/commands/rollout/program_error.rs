@@ -4,8 +4,6 @@ use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_service::history::{Change, ChangeAction, ChangeResult, HookRun};
 use kubesup_settings::Hook;
 
-use crate::display::changes::parse_history;
-
 /// Maximum number of lines of the program's error. The last lines usually name the cause.
 const MAX_ERROR_LINES: usize = 10;
 
@@ -29,13 +27,11 @@ fn explanation(result: &ChangeResult, known: &str) -> Vec<String> {
 /// Returns the error of the last attempt with `revision` in a Pod's history. Prefers the output of the program or a hook
 /// to kubesup's own messages. `reason` is the reason in the rollout state.
 pub(crate) fn program_error(
-    history: &str,
+    history: &[Change],
     revision: ConfigMapRevisionId,
     reason: &str,
 ) -> Vec<String> {
-    let history = parse_history(history).unwrap_or_default();
-    let changes: Vec<Change> = history.into_iter().map(|(change, _)| change).collect();
-    let attempt = last_attempt(&changes, &revision.to_string());
+    let attempt = last_attempt(history, &revision.to_string());
     let output = last_output(attempt.iter().copied());
     // A later entry only repeats the first error.
     let mut results = attempt.iter().map(|change| &change.result);
@@ -45,9 +41,8 @@ pub(crate) fn program_error(
 }
 
 /// Returns the most recent error in a Pod's history, for a failure that belongs to no edit of the ConfigMaps.
-pub(super) fn latest_error(history: &str) -> Vec<String> {
-    let history = parse_history(history).unwrap_or_default();
-    let mut errors = history.iter().map(|(change, _)| {
+pub(super) fn latest_error(history: &[Change]) -> Vec<String> {
+    let mut errors = history.iter().map(|change| {
         last_output(std::iter::once(change))
             .unwrap_or_else(|| last_lines(explanation(&change.result, "")))
     });
@@ -94,6 +89,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::display::changes::parse;
 
     #[test]
     fn program_error_comes_from_last_attempt_of_revision() {
@@ -111,7 +107,11 @@ mod tests {
             json!({"revision": id, "action": "restart"}),
         ];
         let error = |changes: &[_]| {
-            program_error(&json!({"changes": changes}).to_string(), revision, "known")
+            program_error(
+                &changes.iter().map(parse).collect::<Vec<_>>(),
+                revision,
+                "known",
+            )
         };
         assert_eq!(error(&changes), ["port in use"]);
         changes.remove(3);
@@ -119,7 +119,7 @@ mod tests {
         let rejected = json!({"revision": id, "action": "reject", "result": {"state": "rejected", "errors": ["typo"]}});
         changes.splice(..0, [exit("unrelated"), rejected]);
         assert_eq!(error(&changes), ["typo"]);
-        assert_eq!(program_error("", revision, "known"), [""; 0]);
+        assert_eq!(program_error(&[], revision, "known"), [""; 0]);
     }
 
     #[test]
@@ -129,7 +129,7 @@ mod tests {
             let result =
                 json!({"state": "failed", "errors": ["a message in any words"], field: text});
             let change = json!({"revision": revision, "action": action, "result": result});
-            program_error(&json!({"changes": [change]}).to_string(), revision, "known")
+            program_error(&[parse(&change)], revision, "known")
         };
         assert_eq!(error("reject", "check_output", "typo"), ["typo"]);
         assert_eq!(error("roll_back", "rollback_reason", "more"), ["more"]);

@@ -133,7 +133,7 @@ impl Report {
                 "revision {latest} is unconfirmed, because {}",
                 self.explain(evidence)
             ),
-            Verdict::Signaled(pods) => format!(
+            Verdict::UnconfirmedLoad(pods) => format!(
                 "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed or not checked a \
                  reload of the current ConfigMaps and Secrets; use a check and a reload that confirms, \
                  or run kubectl rollout restart",

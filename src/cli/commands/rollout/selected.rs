@@ -26,6 +26,7 @@ use crate::ProcessEnv;
 use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
 use crate::commands::live;
+use crate::display::changes::parse_history;
 
 /// The time that a report waits for the response of a Pod.
 ///
@@ -145,8 +146,7 @@ impl<'a> SelectedGroup<'a> {
             }
             secrets => (Some(secrets?), None),
         };
-        let (secrets, absent_secrets) = secrets.unzip();
-        let mut summary = Summary::new(&state, &peers, workload, secrets);
+        let mut summary = Summary::new(&state, &peers, workload, secrets.as_ref().map(|it| it.id));
         summary.problems.extend(unreadable);
         summary.problems.extend_from_slice(&self.problems);
         let canary = group.and_then(|group| group.canary);
@@ -155,7 +155,7 @@ impl<'a> SelectedGroup<'a> {
             summary,
             latest,
             owner,
-            absent_secrets: absent_secrets.unwrap_or_default(),
+            absent_secrets: secrets.map(|it| it.absent).unwrap_or_default(),
             canary: canary.map(|peer| peer.name.clone()),
             details: Details::default(),
         })
@@ -198,7 +198,11 @@ impl<'a> SelectedGroup<'a> {
             return;
         };
         let stable = group.stable;
-        let history = async |pod: &str| self.query(pod, "/v1/history").await.unwrap_or_default();
+        let history = async |pod: &str| -> Vec<_> {
+            let text = self.query(pod, "/v1/history").await.unwrap_or_default();
+            let entries = parse_history(&text).unwrap_or_default();
+            entries.into_iter().map(|(change, _)| change).collect()
+        };
         report.details.program_error = match (&verdict, group.failure()) {
             (Verdict::Failed, Some(failure)) => {
                 program_error(&history(&failure.pod).await, group.target, &failure.reason)

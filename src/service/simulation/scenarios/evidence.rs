@@ -130,7 +130,7 @@ fn signaled_or_unchecked_secret_is_unconfirmed() {
         });
         world.change(Change::Secret);
         world.within(30, |it| it.gate() != Progressing);
-        assert_eq!(world.verdict(), Verdict::Signaled(3));
+        assert_eq!(world.verdict(), Verdict::UnconfirmedLoad(3));
         world.change(Change::RestartPods);
         world.assert_settles(Complete, Old);
     }
