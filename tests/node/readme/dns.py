@@ -3,6 +3,7 @@
 Usage: dns.py ADDRESS NAME A|TXT [--repeat]
 """
 
+import itertools
 import socket
 import struct
 import sys
@@ -14,10 +15,19 @@ labels = b"".join(bytes([len(label)]) + label.encode() for label in [*name.split
 query = struct.pack("!6H", 1, 0, 1, 0, 0, 0) + labels + struct.pack("!2H", {"A": 1, "TXT": 16}[record_type], 1)
 
 
+# The kernel remembers the Pod of each UDP flow, and kube-proxy clears that only after the Pod has stopped serving. A
+# random port would sometimes repeat a flow to a stopped Pod, with or without kubesup. Port 0 lets the kernel choose.
+source_ports = itertools.cycle(range(10000, 30000) if "--repeat" in sys.argv else [0])
+
+
 def ask(kind: socket.SocketKind) -> str:
     """Returns the data of the only record in the response."""
     length = struct.pack("!H", len(query)) if kind == socket.SOCK_STREAM else b""
     with socket.socket(type=kind) as client:
+        if kind == socket.SOCK_DGRAM:
+            # The clients of other Services use the same ports.
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            client.bind(("", next(source_ports)))
         client.settimeout(5)
         client.connect((address, 53))
         client.sendall(length + query)
