@@ -42,10 +42,10 @@
 //!    unless it rejects the edit or a healthy program exits with it.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
-//!    refused also gets another canary after a Secret changes. While no member of the newest template is available
-//!    without the edit, one member retries it with backoff. Another member takes over after `rollout-timeout` and one
-//!    window, in case the Pod is at fault. If no Pod is available, members that have waited that long join
-//!    the retry, up to a majority, in case the program needs a quorum.
+//!    refused also gets another canary after a Secret changes. So does any edit if the previous Secret has broken a
+//!    Pod. While no member of the newest template is available without the edit, one member retries it with backoff.
+//!    Another member takes over after `rollout-timeout` and one window, in case the Pod is at fault. If no Pod is
+//!    available, members that have waited that long join the retry, up to a majority, in case the program needs a quorum.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, the
 //!    revision must have enough [`Evidence`]. Until then, the rollout is
@@ -135,8 +135,8 @@ pub use revision::{
 };
 pub use settings::RolloutSettings;
 pub use state::{
-    Canary, CommandError, Context, Failure, Group, Load, Outcome, Role, RolloutPhase, RolloutState,
-    Row, Slot, StableTemplate, Stage, StateError,
+    Canary, CommandError, Context, Failure, Group, Load, Outcome, Rejection, Role, RolloutPhase,
+    RolloutState, Row, Slot, StableTemplate, Stage, StateError,
 };
 pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Verdict, Wait};
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, Failure, Load, Owner, Patch, Peer, PodId, Role,
-    RolloutError, RolloutSettings, RolloutState, SecretsId, StateError, StoredCopyError,
+    ConfigMapRevision, ConfigMapRevisionId, Failure, Load, Owner, Patch, Peer, PodId, Rejection,
+    Role, RolloutError, RolloutSettings, RolloutState, SecretsId, StateError, StoredCopyError,
     TemplateHash, TestResults, Wait,
 };
 
@@ -94,7 +94,7 @@ pub struct Local {
     /// The result with those Secrets, the watched files and the cluster state.
     pub load: Load,
     /// The reason for [`Load::Rejected`]. It is stored in a ConfigMap, so it must not contain private text.
-    pub rejection: Option<String>,
+    pub rejection: Option<Rejection>,
     /// The progress of a change to the Secrets or the watched files.
     pub secrets: SecretProgress,
     /// The number of changes to the Secrets and the watched files that this container has observed.

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
+use crate::summary::annotated_phase;
 use crate::{
     ConfigMapRevision, ConfigMapRevisionId, PHASE_ANNOTATION, RolloutState, STATE_ANNOTATION,
     stored_copy_key,
@@ -33,11 +34,7 @@ impl Patch {
 
     /// Returns the body of an `application/merge-patch+json` request. The duration depends on the stored copy's size.
     pub fn to_json(&self) -> Value {
-        let phase = self
-            .state
-            .group
-            .as_ref()
-            .map(|group| group.phase().to_string());
+        let phase = annotated_phase(&self.state).map(|phase| phase.to_string());
         let annotations = json!({STATE_ANNOTATION: self.state.to_json(), PHASE_ANNOTATION: phase});
         let metadata = json!({"resourceVersion": self.version, "annotations": annotations});
         let removed = self.remove.iter();

@@ -56,8 +56,8 @@ pub struct Group {
     pub is_release: bool,
     /// The number of Pods that worked when a member began to load a Secret. It is kept until that many work again.
     pub secret_floor: Option<usize>,
-    /// The error of one member with [`Load::Rejected`], without private text. Escape it before you print it.
-    pub rejection: Option<(PodId, String)>,
+    /// The error of one member with [`Load::Rejected`].
+    pub rejection: Option<(PodId, Rejection)>,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,
@@ -116,6 +116,16 @@ pub struct Failure {
     pub reason: String,
     /// The kind of the failure.
     pub cause: Cause,
+}
+
+/// The error of a member with [`Load::Rejected`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Rejection {
+    /// The cause, without private text. Another Pod wrote it, so escape it before you print it.
+    pub reason: String,
+    /// Whether the user has to fix the cause. Endpoints can return, and the kubelet can still write a fixed volume.
+    pub is_final: bool,
 }
 
 /// The record of one member.

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use crate::{
-    ConfigMapRevisionId, Evidence, Group, Load, Outcome, PodId, Role, RolloutError, RolloutPhase,
-    RolloutSettings, RolloutState, Row, SecretsId, Stage, StateError, StoredCopyError, Update,
-    Workload,
+    ConfigMapRevisionId, Evidence, Group, Load, Outcome, PodId, Rejection, Role, RolloutError,
+    RolloutPhase, RolloutSettings, RolloutState, Row, SecretsId, Stage, StateError,
+    StoredCopyError, Update, Workload,
 };
 
 /// The maximum number of members in a group that uses `rollout: canary`.
@@ -75,8 +75,8 @@ pub enum Verdict {
     Rejected {
         /// The name of the Pod.
         pod: String,
-        /// The error. Another Pod wrote the text, so escape it before you print it.
-        reason: String,
+        /// The error.
+        rejection: Rejection,
     },
     /// No member is promoted, and the promotion of these Pods has failed.
     NoLeader(Vec<String>),
@@ -346,12 +346,6 @@ impl Summary {
                 .filter(|it| it.row.is_some_and(|row| matches(it.id, row)));
             members.map(|member| member.name.clone()).collect()
         };
-        if let Some((rejecting, reason)) = group.rejection.clone()
-            && let Some(pod) =
-                pods(&|id, row| id == rejecting && row.load == Load::Rejected(latest)).pop()
-        {
-            return Verdict::Rejected { pod, reason };
-        }
         let failed = pods(&|_, row| {
             row.role == Some(Role::FailedLeader)
                 && row.revision == latest
@@ -360,6 +354,12 @@ impl Summary {
         if lacks_leader(&self.members) && failed.len() >= FAILED_PROMOTIONS.min(self.members.len())
         {
             return Verdict::NoLeader(failed);
+        }
+        if let Some((rejecting, rejection)) = group.rejection.clone()
+            && let Some(pod) =
+                pods(&|id, row| id == rejecting && row.load == Load::Rejected(latest)).pop()
+        {
+            return Verdict::Rejected { pod, rejection };
         }
         let unconfirmed =
             pods(&|_, row| row.outcome == Outcome::Signaled || row.load == Load::Unconfirmed);
@@ -371,6 +371,27 @@ impl Summary {
             (None, None) => Verdict::Complete,
         }
     }
+}
+
+/// Returns the value of the [phase annotation](crate::PHASE_ANNOTATION): the verdict, if the members that have joined
+/// are all Pods of the workload, and are available.
+pub(crate) fn annotated_phase(state: &RolloutState) -> Option<RolloutPhase> {
+    let group = state.group.as_ref()?;
+    if group.rows.is_empty() {
+        return Some(group.phase());
+    }
+    let peer = |id: &PodId| Peer {
+        name: String::new(),
+        id: *id,
+        serving: true,
+        terminating: false,
+    };
+    let peers: Vec<_> = group.rows.keys().map(peer).collect();
+    Some(
+        Summary::new(state, &peers, None, None)
+            .verdict(group.target)
+            .phase(),
+    )
 }
 
 /// Returns whether the members elect a leader, and no available member is promoted.

@@ -1,6 +1,7 @@
 //! Tests that `kubesup rollout status --wait` succeeds only for changes that the programs have loaded.
 
 use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
 use serde_json::json;
 
 use super::assert_outcome;
@@ -20,6 +21,10 @@ impl Group {
         let text = std::fs::read_to_string(self.package.path().join(&path)).expect("a hook");
         self.package
             .write(&path, &text.replacen('\n', &format!("\n{command}\n"), 1));
+    }
+
+    fn annotated_phase(&self) -> String {
+        self.object().annotations()["kubesup.dev/rollout-phase"].clone()
     }
 
     fn set_secret(&self, toml: &str) {
@@ -177,10 +182,12 @@ fn wait_follows_secret_and_fails_with_its_reason() {
             "{public}"
         );
         group.expect_cause(error);
+        assert_eq!(group.annotated_phase(), "Failed");
     }
     group.set_secret("greeting = 'fixed'");
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
     assert_eq!(group.running(), ["fixed"; 2]);
+    assert_eq!(group.annotated_phase(), "Complete");
     group.namespace.delete::<Secret>("tls");
     group.expect_status("Secret tls does not exist");
 }
@@ -202,6 +209,7 @@ fn wait_warns_if_caller_cannot_read_secret() {
 #[ignore = "needs an API server: run make test"]
 fn wait_fails_while_endpoints_are_rejected() {
     let mut group = Group::empty();
+    group.annotations["kubesup.dev/rollout-timeout"] = json!("10s");
     group.package.write("config/size", "{{len svc.members}}");
     group.extend_hook("check", "exit $(({{len svc.members}} - 1))");
     group.start(1);
@@ -241,6 +249,7 @@ fn wait_fails_if_program_cannot_lead() {
     );
     (0..2).for_each(|number| group.add(number));
     assert_outcome(&group.wait("150s"), 1, "The group has no leader");
+    assert_ne!(group.annotated_phase(), "Complete");
     group.expect_cause("cannot lead");
     group.edit("new");
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
@@ -286,4 +295,46 @@ fn status_shows_cause_once_and_first() {
     group.edit("restart");
     let status = group.expect_cause("cannot reach the database");
     assert!(status.contains("canary, not ready"), "{status}");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_outlasts_brief_rejection_of_endpoints() {
+    let mut group = Group::empty();
+    group.package.write("config/size", "{{len svc.members}}");
+    group.extend_hook("check", "exit $(({{len svc.members}} - 1))");
+    group.start(1);
+    group.strangers = 1;
+    group.expect_status("cannot update the files");
+    assert_outcome(
+        &group.wait("10s"),
+        1,
+        "within 10s: waiting for demo-0 to recover: cannot update the files",
+    );
+    group.strangers = 0;
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn fixed_secret_retries_edit_of_same_release() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/secrets"] = json!("tls");
+    group.package.write("config/password", "{{cfg.password}}");
+    group.extend_hook(
+        "health-check",
+        "! grep -q wrong {{pkg.svc_config_path}}/password || exit 2",
+    );
+    group.set_secret("password = 'right'");
+    group.start(2);
+    group.edit("new");
+    group.set_secret("password = 'wrong'");
+    assert_outcome(
+        &group.wait("3m"),
+        1,
+        "A Secret or a watched file has changed too",
+    );
+    group.set_secret("password = 'right'");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    assert_eq!(group.running(), ["new"; 2]);
 }

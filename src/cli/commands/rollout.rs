@@ -48,6 +48,12 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Each query forwards a port, and most Pods are ready before the first one.
 const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How long a Pod can reject its endpoints or a watched file before `kubesup rollout status --wait` fails, unless
+/// `rollout-timeout` is shorter.
+///
+/// The same release can restart a backend, or fix a volume, which the kubelet updates within about 90 seconds.
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(100);
+
 /// The exit status of `kubesup rollout status --wait` if the rollout is unconfirmed.
 const EXIT_UNCONFIRMED: i32 = 3;
 
@@ -142,6 +148,7 @@ async fn poll(
     let mut silent: Option<(String, Instant)> = None;
     let started = Instant::now();
     let mut tracker = UnreadyTracker::new();
+    let mut rejected_since = None;
     loop {
         let is_early = Instant::now() < earliest;
         match group.report().await {
@@ -151,6 +158,7 @@ async fn poll(
                 ..
             }) => return Err(error.into()),
             Ok(mut report) if report.verdict() == Verdict::Progressing => {
+                rejected_since = None;
                 if Box::pin(tracker.has_failed(group, &mut report)).await {
                     return Ok(report);
                 }
@@ -184,7 +192,15 @@ async fn poll(
                 tokio::time::sleep_until(earliest).await;
                 continue;
             }
-            Ok(report) => return Ok(report),
+            Ok(report) => {
+                let since = *rejected_since.get_or_insert_with(Instant::now);
+                match report.temporary_rejection() {
+                    Some((line, timeout)) if since.elapsed() < timeout.min(REJECTION_TIMEOUT) => {
+                        print_new(vec![line], printed)?
+                    }
+                    _ => return Ok(report),
+                }
+            }
             Err(error) if error.kind == ErrorKind::Unknown => {
                 print_new(vec![format!("warning: {error}")], printed)?;
             }

@@ -3,7 +3,7 @@
 use super::Member;
 use crate::{
     AttemptProgress, Cause, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome,
-    Role, Row, SecretsId,
+    Rejection, Role, Row, SecretsId,
 };
 
 impl Member {
@@ -65,8 +65,12 @@ impl Member {
         if is_known && group.rejection.is_some() {
             return;
         }
-        let reason = self.local.rejection.clone().unwrap_or_else(|| self.harm());
-        group.rejection = Some((self.config.id, super::fail::shorten(&reason)));
+        let mut rejection = self.local.rejection.clone().unwrap_or_else(|| Rejection {
+            reason: self.harm(),
+            is_final: true,
+        });
+        rejection.reason = super::fail::shorten(&rejection.reason);
+        group.rejection = Some((self.config.id, rejection));
     }
 
     /// Describes a program that a Secret or a watched file has broken.

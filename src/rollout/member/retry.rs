@@ -179,7 +179,15 @@ impl Member {
         } else {
             peers.iter().all(|peer| peer.name <= self.config.name)
         };
-        if !is_responsible || !self.may_be_fixed_by_secret() {
+        // The Secret that has broken a Pod may have been the only cause. That Pod's container can be down, so any
+        // member decides when it reports the next Secret.
+        let replaces_harmful_secret = self.is_stopped(group)
+            && self
+                .row()
+                .is_some_and(|row| row.secrets != self.local.secrets_id);
+        let may_be_fixed =
+            replaces_harmful_secret || (is_responsible && self.may_be_fixed_by_secret());
+        if !may_be_fixed {
             return false;
         }
         group.begin();

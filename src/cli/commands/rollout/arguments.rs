@@ -45,10 +45,10 @@ Examples:
 
 const STATUS: &str = "\
 Exit status: 1 if the rollout failed or a timeout expired, 2 if the rollout state cannot be read or
-edits cannot reach a Pod, otherwise 0. With --wait, 3 means that the rollout is unconfirmed. 0 then means that no rolling update is
-in progress, and the desired number of Pods is available and has loaded the current ConfigMaps
-and Secrets. No Pod has rejected a change, and a group that elects a leader has one.
-A workload without replicas also gives 0.
+edits cannot reach a Pod, otherwise 0. With --wait, 3 means that the rollout is unconfirmed.
+0 then means that no rolling update is in progress, and the desired number of Pods is available
+and has loaded the current ConfigMaps and Secrets. No Pod has rejected a change, and a group that
+elects a leader has one. A workload without replicas also gives 0.
 
 Examples:
   # Show the revision of each Pod of the Deployment web in the namespace shop

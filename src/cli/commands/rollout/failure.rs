@@ -10,8 +10,13 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     let error = &report.details.program_error;
     let lines = match report.verdict() {
         Verdict::Failed => failed_edit(report)?,
-        Verdict::Rejected { pod, reason } => {
-            let mut lines = cause_lines(&format!("A change failed on {pod}"), &reason, error, &pod);
+        Verdict::Rejected { pod, rejection } => {
+            let mut lines = cause_lines(
+                &format!("A change failed on {pod}"),
+                &rejection.reason,
+                error,
+                &pod,
+            );
             lines.push("kubesup does not roll back this change, so new Pods may not start until you fix it.".to_owned());
             lines
         }

@@ -93,6 +93,16 @@ impl Report {
             .collect()
     }
 
+    /// Returns the progress line of a rejection that can end by itself, and the members' `rollout-timeout`.
+    pub(super) fn temporary_rejection(&self) -> Option<(String, Duration)> {
+        let Verdict::Rejected { pod, rejection } = self.verdict() else {
+            return None;
+        };
+        let row = self.summary.group.as_ref()?.rows.values().next()?;
+        let line = format!("waiting for {pod} to recover: {}", rejection.reason);
+        (!rejection.is_final).then(|| (printable::line(&line).into_owned(), row.settings.timeout))
+    }
+
     /// Returns a problem with which the rollout cannot finish.
     pub(super) fn fatal_problem(&self) -> Option<&Problem> {
         let mut problems = self.summary.problems.iter();
@@ -308,7 +318,7 @@ impl Report {
             })
         });
         let failure = match self.verdict() {
-            Verdict::Rejected { pod, reason } => Some((pod, reason)),
+            Verdict::Rejected { pod, rejection } => Some((pod, rejection.reason)),
             _ => group
                 .and_then(Group::failure)
                 .map(|it| (it.pod.clone(), it.reason.clone())),

@@ -149,6 +149,26 @@ fn gate_fails_if_edit_follows_harmful_secret() {
 }
 
 #[test]
+fn fixed_secret_retries_edit_of_same_release() {
+    for reload in [Reload::Confirming, Reload::Restart] {
+        for (replicas, delay) in [(1, 0), (3, 0), (3, 600)] {
+            let mut world = World::new(Setup {
+                reload,
+                replicas,
+                secret: SecretSource::Files,
+                ..SETUP
+            });
+            world.change(Change::Edit(New));
+            world.change(Change::BadSecret);
+            world.within(400, |it| it.gate() != Progressing);
+            world.run(delay);
+            world.change(Change::Secret);
+            world.assert_settles(Complete, New);
+        }
+    }
+}
+
+#[test]
 fn gate_waits_for_harm_that_follows_promotion() {
     let mut world = World::new(Setup {
         has_leader: true,
