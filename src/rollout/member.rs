@@ -32,7 +32,8 @@ use crate::roster::Roster;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event,
     Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output, Owner,
-    Problem, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId, Workload,
+    Problem, Role, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId,
+    Workload,
 };
 
 /// The delay between an edit and its first slot.
@@ -95,6 +96,8 @@ struct Since {
     slot: Option<Duration>,
     /// A planned restart is waiting.
     restart: Option<Duration>,
+    /// The program works as the leader.
+    promoted: Option<Duration>,
     /// Every available member has this target.
     spread: Option<(ConfigMapRevisionId, Duration)>,
 }
@@ -191,6 +194,8 @@ impl Member {
     /// Returns the decisions that the service must follow.
     pub fn grant(&self) -> Grant {
         let phase = self.group().map(Group::phase);
+        let is_new_leader =
+            self.local.leader && self.row().is_some_and(|row| row.role != Some(Role::Leader));
         Grant {
             attempt: self.attempt_spec().cloned(),
             edits: self.decision.edits,
@@ -198,7 +203,9 @@ impl Member {
             own_copy: self.own_copy().cloned(),
             stable: self.group().map(|group| group.stable),
             may_return: self.attempted().is_some_and(|it| self.can_return_from(it)),
-            checks_often: phase == Some(RolloutPhase::Progressing) || self.since.slot.is_some(),
+            checks_often: phase == Some(RolloutPhase::Progressing)
+                || self.since.slot.is_some()
+                || is_new_leader,
         }
     }
 
@@ -263,6 +270,7 @@ impl Member {
             Some(since.latest + RELEASE_DELAY),
             after(self.ready_since(), self.min_ready()),
             after(since.slot, settings.stability_window),
+            after(since.promoted, settings.stability_window),
             after(since.restart, settings.timeout),
             after(since.spread.map(|(_, at)| at), settings.stability_window),
             after(unfinished.map(|attempt| attempt.since), settings.timeout),
@@ -379,7 +387,12 @@ impl Member {
         };
         self.history = self.history.max(history);
         self.track_retries(now);
-        self.has_failed_promotion &= !self.has_promoted_peer();
+        track(
+            &mut self.since.promoted,
+            self.local.role == Some(Role::Leader),
+            now,
+        );
+        self.has_failed_promotion &= !self.has_promoted_peer() && !self.has_led_for_window(now);
         track(
             &mut self.since.secrets,
             self.local.secrets != SecretProgress::Settled,

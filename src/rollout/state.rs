@@ -193,7 +193,7 @@ pub enum Load {
 pub enum Role {
     /// No other variant applies.
     Follower,
-    /// The program is promoted, and has passed a health check since.
+    /// The program is promoted, and has passed a health check since. In a [`Row`], that was a stability window ago.
     Leader,
     /// The member's last term ended because its program did not work as the leader.
     FailedLeader,

@@ -205,7 +205,7 @@ impl fmt::Display for Wait {
                 "{} to load the current Secrets and files; if this lasts, run kubesup status",
                 Names(pods)
             ),
-            Wait::Leader => f.write_str("a leader to be elected and promoted; if this lasts, run kubesup status"),
+            Wait::Leader => f.write_str("a leader to be promoted and to pass the stability window; if this lasts, run kubesup status"),
             Wait::Secret(pods) => write!(
                 f,
                 "{} to recover from a change to a Secret or a watched file; fix that change, or run kubesup rollout \

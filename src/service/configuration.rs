@@ -52,8 +52,8 @@ pub use start_gate::StartGate;
 pub(crate) use startup::{EX_CONFIG, exit_cause};
 use startup::{EX_USAGE, Startup};
 use updater::{DiskUpdate, DiskUpdater};
+pub(crate) use verifier::Report;
 use verifier::Verifier;
-pub(crate) use verifier::{Report, UNCONFIRMED_RELOAD_DELAY};
 
 use crate::error::UpdateError;
 use crate::request::Purpose;

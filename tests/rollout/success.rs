@@ -318,23 +318,38 @@ fn wait_outlasts_brief_rejection_of_endpoints() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn fixed_secret_retries_edit_of_same_release() {
-    let mut group = Group::empty();
-    group.annotations["kubesup.dev/secrets"] = json!("tls");
-    group.package.write("config/password", "{{cfg.password}}");
-    group.extend_hook(
-        "health-check",
-        "! grep -q wrong {{pkg.svc_config_path}}/password || exit 2",
-    );
-    group.set_secret("password = 'right'");
-    group.start(2);
-    group.edit("new");
-    group.set_secret("password = 'wrong'");
-    assert_outcome(
-        &group.wait("3m"),
-        1,
-        "A Secret or a watched file has changed too",
-    );
-    group.set_secret("password = 'right'");
-    assert_outcome(&group.wait("3m"), 0, SUCCESS);
-    assert_eq!(group.running(), ["new"; 2]);
+    for hook in ["health-check", "reconfigure"] {
+        let mut group = Group::empty();
+        group.annotations["kubesup.dev/secrets"] = json!("tls");
+        group.package.write("config/password", "{{cfg.password}}");
+        group.extend_hook(
+            hook,
+            "! grep -q wrong {{pkg.svc_config_path}}/password || exit 2",
+        );
+        group.set_secret("password = 'right'");
+        group.start(2);
+        group.edit("new");
+        group.set_secret("password = 'wrong'");
+        assert_outcome(
+            &group.wait("3m"),
+            1,
+            "has changed too, and is not rolled back",
+        );
+        group.set_secret("password = 'right'");
+        assert_outcome(&group.wait("3m"), 0, SUCCESS);
+        assert_eq!(group.running(), ["new"; 2]);
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_fails_if_leader_exits_within_window() {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/topology"] = json!("leader");
+    group.annotations["kubesup.dev/restart-budget"] = json!("2/10m");
+    group.annotations["kubesup.dev/stability-window"] = json!("30s");
+    group.grant(ALL_VERBS);
+    group.extend_hook("run", "if {{svc.me.leader}}; then sleep 10; exit 1; fi");
+    (0..2).for_each(|number| group.add(number));
+    assert_outcome(&group.wait("150s"), 1, "The group has no leader");
 }

@@ -192,13 +192,20 @@ async fn poll(
                 tokio::time::sleep_until(earliest).await;
                 continue;
             }
-            Ok(report) => {
+            Ok(mut report) => {
+                let Some((line, timeout)) = report.temporary_rejection() else {
+                    return Ok(report);
+                };
                 let since = *rejected_since.get_or_insert_with(Instant::now);
-                match report.temporary_rejection() {
-                    Some((line, timeout)) if since.elapsed() < timeout.min(REJECTION_TIMEOUT) => {
-                        print_new(vec![line], printed)?
+                if since.elapsed() >= timeout.min(REJECTION_TIMEOUT) {
+                    return Ok(report);
+                }
+                if !printed.contains(&line) {
+                    print_new(vec![line], printed)?;
+                    Box::pin(group.add_details(&mut report)).await;
+                    for line in &report.details.program_error {
+                        print(&format!("  {}\n", printable::line(line)))?;
                     }
-                    _ => return Ok(report),
                 }
             }
             Err(error) if error.kind == ErrorKind::Unknown => {

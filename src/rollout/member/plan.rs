@@ -298,7 +298,7 @@ impl Member {
             evidence,
             secrets: self.local.secrets_id,
             load: self.load(outcome, old),
-            role: self.role(),
+            role: self.role(now),
             is_fallback,
             exit_fails: !is_fallback && is_witness && !self.may_be_crash_looping(),
             template: self.template,

@@ -1,5 +1,7 @@
 //! Derives the parts of a member's row that describe its evidence, its Secrets and its role.
 
+use std::time::Duration;
+
 use super::Member;
 use crate::{
     AttemptProgress, Cause, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome,
@@ -104,19 +106,27 @@ impl Member {
     }
 
     /// Returns the role of the next row. A failure counts only while it explains why the group has no leader.
-    pub(super) fn role(&self) -> Option<Role> {
+    pub(super) fn role(&self, now: Duration) -> Option<Role> {
         Some(match self.local.role? {
-            Role::Leader => Role::Leader,
+            Role::Leader if self.has_led_for_window(now) => Role::Leader,
             _ if self.has_failed_promotion => Role::FailedLeader,
             _ => Role::Follower,
         })
+    }
+
+    /// Returns whether the program has been the leader for a stability window. No rolling update tests that role.
+    pub(super) fn has_led_for_window(&self, now: Duration) -> bool {
+        let window = self.config.settings.stability_window;
+        self.since
+            .promoted
+            .is_some_and(|at| at.saturating_add(window) <= now)
     }
 
     /// Follows the result of each promotion. `next` is about to replace the last report.
     pub(super) fn track_promotion(&mut self, next: &Local) {
         let is_edited =
             next.latest != self.local.latest || next.secret_changes != self.local.secret_changes;
-        if is_edited || next.role == Some(Role::Leader) {
+        if is_edited {
             self.has_failed_promotion = false;
         } else if next.role == Some(Role::FailedLeader) && next.role != self.local.role {
             // The crash of a working leader is an ordinary failover, and a change that is waiting may be the fix.

@@ -264,10 +264,7 @@ impl Configuration {
         // If the member keeps the ConfigMaps after the first exit, no rollback follows the next one either.
         let can_roll_back = self.revisions.may_return() && !self.verifier.has_exited();
         Verification {
-            checks_often: (!is_decided && !is_frozen)
-                || self.revisions.checks_often()
-                || (self.revisions.in_group()
-                    && facts.leadership.awaits_leader_check(facts.program)),
+            checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
             can_roll_back,
             is_rolling_back: !is_frozen
                 && (self.revisions.due_rollback().is_some()

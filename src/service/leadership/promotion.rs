@@ -7,7 +7,6 @@ use kubesup_lifecycle::Lifecycle;
 use kubesup_rollout::Role;
 
 use super::Leadership;
-use crate::configuration::UNCONFIRMED_RELOAD_DELAY;
 
 /// The progress of the program's promotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -34,18 +33,14 @@ impl Leadership {
         self.stuck = held.filter(|_| !is_progressing);
     }
 
-    /// Returns whether the program is promoted, but no health check shows yet that it works as the leader. The first
-    /// check can precede the effect of the reload.
-    pub fn awaits_leader_check(&self, program: &Lifecycle) -> bool {
-        self.promoted_at()
-            .is_some_and(|at| !program.has_passed_check_since(at + UNCONFIRMED_RELOAD_DELAY))
-    }
-
-    /// Returns the role that the rollout reports, or `None` without an election.
+    /// Returns the current role for the rollout, or `None` without an election.
     pub fn rollout_role(&self, program: &Lifecycle) -> Option<Role> {
         let has_failed = matches!(self.elector()?.ended, Some((_, Failed | Stuck | Unhealthy)));
         Some(
-            if self.promoted_at().is_some() && !self.awaits_leader_check(program) {
+            if self
+                .promoted_at()
+                .is_some_and(|at| program.has_passed_check_since(at))
+            {
                 Role::Leader
             } else if has_failed && self.leader_term().is_none() {
                 Role::FailedLeader

@@ -1,6 +1,6 @@
 //! Describes a failed change: the outcome, the program's own error, and what the Pods run now.
 
-use kubesup_rollout::{Cause, Group, Verdict};
+use kubesup_rollout::{Cause, Group, Load, Verdict};
 use kubesup_settings::printable;
 
 use super::report::Report;
@@ -24,7 +24,8 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
             let reason = format!("the promotion failed on {}", pods.join(", "));
             let mut lines = cause_lines("The group has no leader", &reason, error, pods.first()?);
             lines.push(
-                "The members keep trying. Fix or revert the leader's configuration.".to_owned(),
+                "The members keep trying. Fix or revert the leader's configuration or Secrets."
+                    .to_owned(),
             );
             lines
         }
@@ -57,12 +58,13 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         (1, all) => format!("So far, 1 of {all} Pods runs"),
         (returned, all) => format!("So far, {returned} of {all} Pods run"),
     };
+    let has_other_suspect = (group.secret_floor.is_some() && failure.cause != Cause::Rejected)
+        || rows()
+            .any(|row| matches!(row.load, Load::Rejected(revision) if revision != group.target));
     let new_pods = match (&report.details.stable, failure.cause) {
-        _ if group.secret_floor.is_some()
-            && matches!(failure.cause, Cause::Exit | Cause::Health) =>
-        {
-            ". A Secret or a watched file has changed too, and is not rolled back. If it is the cause, fix it \
-             first, because new Pods may not start"
+        _ if has_other_suspect => {
+            ". A Secret, a watched file or an endpoint has changed too, and is not rolled back. If it is the cause, \
+             fix it first, because new Pods may not start"
         }
         (None, _) => ". New Pods may start with the failed edit",
         (Some(_), Cause::Reload) => ", and new Pods start with it unless the Pod template changes",
@@ -75,7 +77,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         Some(workload) => format!(" {:?}/{}", workload.kind, workload.name).to_lowercase(),
         None => String::new(),
     };
-    if failure.cause == Cause::Reload {
+    if failure.cause == Cause::Reload && !has_other_suspect {
         lines.push(format!(
             "If the edit is correct, it needs a restart. Release it with a change of the Pod template, or run kubectl \
              rollout restart{workload}."

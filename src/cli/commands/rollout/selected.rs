@@ -213,6 +213,13 @@ impl<'a> SelectedGroup<'a> {
             }
             _ => Vec::new(),
         };
+        // A container that has exited serves no history.
+        if matches!(verdict, Verdict::NoLeader(_))
+            && report.details.program_error.is_empty()
+            && let Some(pod) = self.unready_pod(report).await
+        {
+            report.details.program_error = pod.diagnosis.output;
+        }
         if group.stored_size.is_none() {
             return;
         }
