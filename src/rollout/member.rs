@@ -354,6 +354,9 @@ impl Member {
                     // The previous container wrote this row, and may have started before a template change.
                     self.template = row.template.or(self.template);
                     self.has_restarted = true;
+                    self.has_failed_promotion = row.role == Some(Role::FailedLeader)
+                        && (Some(row.revision), row.secrets)
+                            == (self.latest(), self.local.secrets_id);
                     self.interrupted = row.exit_fails.then_some((row.revision, Cause::Exit));
                 }
             }

@@ -313,6 +313,14 @@ fn wait_outlasts_brief_rejection_of_endpoints() {
     );
     group.strangers = 0;
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
+
+    // The endpoints also fail the check of a good edit.
+    group.strangers = 1;
+    group.expect_status("cannot update the files");
+    group.edit("new");
+    group.expect_status("an endpoint has changed too");
+    group.strangers = 0;
+    group.settle("Complete", "new");
 }
 
 #[test]

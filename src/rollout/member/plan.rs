@@ -111,7 +111,7 @@ impl Member {
         }
         let (stable, was_unconfirmed) = (group.stable, group.stage == Stage::Unconfirmed);
         let mut has_begun = self.follow_template(group);
-        has_begun |= self.retry_after_secret(group);
+        has_begun |= self.retry_after_fix(group);
         if let Some(latest) = self.latest()
             && self.client.fresh_revision() == Some(latest)
         {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kubesup_settings::backoff::exponential;
 
 use super::{ContainerHistory, Member, Readiness};
-use crate::{Cause, ConfigMapRevisionId, Group, Handover, MemberHealth, Scope};
+use crate::{Cause, ConfigMapRevisionId, Group, Handover, Load, MemberHealth, Scope};
 
 /// The initial backoff before a failing member retries a failed edit. It doubles up to the timeout.
 /// A short failure of the stable revision is over by then.
@@ -167,8 +167,19 @@ impl Member {
             && changes != self.local.secret_changes
     }
 
-    /// Lifts the group's failure if a Secret may have fixed its cause. Returns whether it did.
-    pub(super) fn retry_after_secret(&self, group: &mut Group) -> bool {
+    /// Returns whether this member has just recovered from the group's temporary rejection of another revision.
+    fn ends_rejection(&self, group: &Group) -> bool {
+        let (Some((pod, rejection)), Some(row)) = (&group.rejection, self.row()) else {
+            return false;
+        };
+        *pod == self.config.id
+            && !rejection.is_final
+            && matches!(row.load, Load::Rejected(revision) if revision != group.target)
+            && matches!(self.local.load, Load::Loaded | Load::Unconfirmed)
+    }
+
+    /// Lifts the group's failure if a Secret or the endpoints may have fixed its cause. Returns whether it did.
+    pub(super) fn retry_after_fix(&self, group: &mut Group) -> bool {
         let Some(failure) = group.failure() else {
             return false;
         };
@@ -185,8 +196,9 @@ impl Member {
             && self
                 .row()
                 .is_some_and(|row| row.secrets != self.local.secrets_id);
-        let may_be_fixed =
-            replaces_harmful_secret || (is_responsible && self.may_be_fixed_by_secret());
+        let may_be_fixed = replaces_harmful_secret
+            || (is_responsible && self.may_be_fixed_by_secret())
+            || (failure.cause == Cause::Rejected && self.ends_rejection(group));
         if !may_be_fixed {
             return false;
         }

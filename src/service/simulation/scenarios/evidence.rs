@@ -1,7 +1,7 @@
 //! Runs edits that a running program cannot test, and changes that the gate must wait for.
 
 use kubesup_rollout::RolloutPhase::{Complete, Progressing, Unconfirmed};
-use kubesup_rollout::{Evidence, Verdict, Wait};
+use kubesup_rollout::{Evidence, Role, Verdict, Wait};
 use kubesup_service::Input;
 
 use crate::world::Edit::{New, Old, ReloadOnly, Typo, WrongPort};
@@ -183,6 +183,31 @@ fn gate_waits_for_harm_that_follows_promotion() {
         it.gate() == Complete
     });
     assert_eq!(world.gate(), Progressing);
+}
+
+#[test]
+fn failed_promotion_outlasts_container() {
+    let mut world = World::new(Setup {
+        has_leader: true,
+        ..SETUP
+    });
+    let failed = |world: &World| {
+        let rows = world.summary().members.into_iter().filter_map(|it| it.row);
+        rows.filter(|row| row.role == Some(Role::FailedLeader))
+            .count()
+    };
+    let previous = world.leader();
+    world.change(Change::Exit(previous.unwrap()));
+    world.within(60, |it| it.leader().is_some() && it.leader() != previous);
+    world.run(5);
+    let leader = world.leader().unwrap();
+    world.change(Change::Exit(leader));
+    world.within(5, |it| failed(it) == 1);
+    world.change(Change::Crash(leader));
+    world.run(20);
+    assert_eq!(failed(&world), 1);
+    world.assert_settles(Complete, Old);
+    assert_eq!(failed(&world), 0);
 }
 
 #[test]
