@@ -389,6 +389,9 @@ impl Member {
             ContainerHistory::New
         };
         self.history = self.history.max(history);
+        if self.has_exited_with_unconfirmed_edit() {
+            self.history = ContainerHistory::New;
+        }
         self.track_retries(now);
         track(
             &mut self.since.promoted,

@@ -361,3 +361,28 @@ fn wait_fails_if_leader_exits_within_window() {
     (0..2).for_each(|number| group.add(number));
     assert_outcome(&group.wait("150s"), 1, "The group has no leader");
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn briefly_healthy_pod_falls_back_from_unconfirmed_edit() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/files"] = json!("demo-config-2");
+    group.annotations["kubesup.dev/stability-window"] = json!("8s");
+    group.remove_hook("reconfigure");
+    group.remove_hook("health-check");
+    group.extend_hook(
+        "run",
+        "grep -q good {{pkg.svc_files_path}}/rules || { sleep 2; exit 1; }",
+    );
+    group
+        .namespace
+        .config_map("demo-config-2", json!({"rules": "good"}));
+    group.start(1);
+    group
+        .namespace
+        .config_map("demo-config-2", json!({"rules": "typo"}));
+    assert_outcome(&group.wait("3m"), 3, "add a reload that confirms");
+    group.add(1);
+    group.expect_status("demo-1 could not start with it");
+    assert_eq!(group.journal(1), ["old"]);
+}

@@ -130,6 +130,20 @@ impl Member {
         }
     }
 
+    /// Returns whether the program started with an unconfirmed edit, and exited before this container passed a window.
+    ///
+    /// The container then counts as new again, because a program can look healthy before it has read its files.
+    pub(super) fn has_exited_with_unconfirmed_edit(&self) -> bool {
+        let (Some(group), Some((revision, results))) = (self.group(), self.local.results) else {
+            return false;
+        };
+        group.stage == Stage::Unconfirmed
+            && revision == group.target
+            && results.has_started
+            && self.cause() == Some(Cause::Exit)
+            && self.history < ContainerHistory::StayedReady
+    }
+
     /// Returns whether the error makes a new container start with the other revision. That proves nothing for the group.
     fn prevents_start(&self) -> bool {
         let (ContainerHistory::New, Some(cause)) = (self.history, self.cause()) else {

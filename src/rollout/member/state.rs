@@ -137,7 +137,7 @@ impl Baseline {
     }
 }
 
-/// The best health that the program has had in this container.
+/// The best health that the program has had in this container. An early exit with an unconfirmed edit resets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ContainerHistory {
     New,
