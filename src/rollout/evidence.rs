@@ -1,4 +1,4 @@
-//! Decides what counts as evidence that a new Pod can start with a change.
+//! Decides whether a member has evidence that a new Pod can start with a change.
 
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ pub struct TestResults {
 }
 
 impl TestResults {
-    /// Decides what counts as evidence. No other function does. The program must then also stay healthy.
+    /// Returns the evidence, which no other function decides. The program must then also stay healthy.
     pub fn evidence(self) -> Evidence {
         let is_tested = self.has_started || (self.is_checked && self.is_confirmed);
         // A reload that changed nothing on this member must not outrank the result of a member with other files.

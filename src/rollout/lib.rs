@@ -44,8 +44,8 @@
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
 //!    refused also gets another canary after a Secret changes. So does any edit if the previous Secret has broken a
 //!    Pod. While no member of the newest template is available without the edit, one member retries it with backoff.
-//!    Another member takes over after `rollout-timeout` and one window, in case the Pod is at fault. If no Pod is
-//!    available, members that have waited that long join the retry, up to a majority, in case the program needs a quorum.
+//!    Another member replaces it after `rollout-timeout` and one window, in case the Pod is at fault. If no Pod is
+//!    available, members that have waited that long join the retry, up to a majority, in case it needs a quorum.
 //!    A rejected edit also gets another canary when a rejection of the endpoints ends.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, the
