@@ -37,6 +37,9 @@ spec:
           env:
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            # Without this Secret, Redis needs no password. To change the Secret, follow the README.
+            - name: REDIS_PASSWORDS
+              valueFrom: {secretKeyRef: {name: redis-passwords, key: passwords, optional: true}}
           ports:
             - name: redis
               containerPort: 6379

@@ -10,7 +10,14 @@ leader="{{#if svc.leader}}{{svc.leader.sys.ip}} {{svc.leader.cfg.port}}{{else}}1
 peers="{{#each kube.endpoints as |member|}}{{#unless (or member.terminating (eq member.name @root.kube.pod.name))}}
 {{member.name}} {{member.addresses.[0]}} {{default @root.cfg.port member.ports.redis}}{{/unless}}{{/each}}"
 
-redis() { redis-cli -h {{sys.ip}} -p {{cfg.port}} "$@"; }
+# Redis accepts each word of REDIS_PASSWORDS. The hooks and the replicas send the first word.
+read -r password _ <<END
+${REDIS_PASSWORDS:-}
+END
+[ -z "$password" ] || export REDISCLI_AUTH="$password"
+
+# With --user, a server that needs no password accepts any password.
+redis() { redis-cli --user default -h {{sys.ip}} -p {{cfg.port}} "$@"; }
 
 # Runs a Redis command and fails unless the reply is OK. redis-cli exits with status 0 even after an error reply.
 redis_ok() {
@@ -32,19 +39,22 @@ position() { # term offset
 }
 
 # Prints the position of a running Redis server. Prints no output if the query times out or Redis is still loading.
+# Fails if the server rejects the password.
 position_of() { # host port
-  replies=$(printf 'GET kubesup:term\nINFO replication\n' | timeout "${query_timeout:-0.5}" redis-cli -h "$1" -p "$2" 2>/dev/null | tr -d '\r')
+  replies=$(printf 'GET kubesup:term\nINFO replication\n' |
+    timeout "${query_timeout:-0.5}" redis-cli --user default -h "$1" -p "$2" 2>/dev/null | tr -d '\r')
   data_term=$(echo "$replies" | sed -n 1p)
   offset=$(echo "$replies" | sed -n 's/^master_repl_offset:\([0-9]*\)$/\1/p')
-  case $data_term in *[!0-9]*) return ;; esac
+  case $data_term in NOAUTH*) return 1 ;; *[!0-9]*) return 0 ;; esac
   [ -z "$offset" ] || position "${data_term:-0}" "$offset"
 }
 
-# Prints the position of each other member that responds, one on each line. Queries them in parallel.
+# Prints the position of each other member that responds, one on each line, or -1 if the member rejects the password.
+# Queries the members in parallel.
 peer_positions() {
   echo "$peers" | {
     while read -r pod host port; do
-      [ -z "$pod" ] || position_of "$host" "$port" &
+      [ -z "$pod" ] || position_of "$host" "$port" || echo -1 &
     done
     wait
   }

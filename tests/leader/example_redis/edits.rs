@@ -7,8 +7,9 @@ use super::group::{Group, MEMBERS};
 use super::{FAILOVER, assert_all_have, run_serially};
 use crate::support::{SETUP_TIMEOUT, wait_for};
 
-/// Calls `edit`, and returns the number of members that have restarted Redis. Asserts that the data survives.
-fn count_restarts(group: &Group, edit: impl FnOnce()) -> usize {
+/// Calls `edit`. Asserts that `expected` members have restarted Redis, and that the data survives.
+fn assert_restarts(group: &Group, expected: usize, edit: impl FnOnce()) {
+    group.wait_verified();
     let leader = group.wait_stable(FAILOVER);
     assert_eq!(
         Redis::once(leader, &["SET", "1", "kept"]).as_deref(),
@@ -20,22 +21,29 @@ fn count_restarts(group: &Group, edit: impl FnOnce()) -> usize {
     edit();
     group.wait_stable(FAILOVER);
     assert_all_have(group, &[1]);
-    pids.into_iter()
+    let restarted: Vec<_> = pids
+        .into_iter()
         .filter(|(number, pid)| group.pid(*number) != *pid)
-        .count()
+        .collect();
+    assert_eq!(
+        restarted.len(),
+        expected,
+        "{:?}",
+        group.logs(&format!("redis-{leader} led; restarted: {restarted:?}"))
+    );
 }
 
-/// Makes an edit that must fail, and returns the number of restarted members.
-fn fail(group: &Group, data: Value) -> usize {
-    count_restarts(group, || {
+/// Makes an edit that must fail, after `restarts` members have restarted.
+fn fail(group: &Group, data: Value, restarts: usize) {
+    assert_restarts(group, restarts, || {
         group.namespace.config_map("redis-config", data);
         group.wait_for_phase("Failed");
-    })
+    });
 }
 
-/// Makes an edit that must complete and change a setting of Redis. Returns the number of restarted members.
-fn complete(group: &Group, data: Value, setting: &str, value: &str) -> usize {
-    count_restarts(group, || {
+/// Makes an edit that must complete and change a setting of Redis, after `restarts` members have restarted.
+fn complete(group: &Group, data: Value, setting: &str, value: &str, restarts: usize) {
+    assert_restarts(group, restarts, || {
         group.namespace.config_map("redis-config", data);
         for number in 0..MEMBERS {
             wait_for("Redis has the edit", SETUP_TIMEOUT, || {
@@ -46,7 +54,7 @@ fn complete(group: &Group, data: Value, setting: &str, value: &str) -> usize {
             });
         }
         group.wait_for_phase("Complete");
-    })
+    });
 }
 
 #[test]
@@ -57,15 +65,15 @@ fn invalid_edits_stop_at_canary() {
         || {
             let mut group = Group::start_for_edits(&[]);
             // Only a start can detect that the Pod does not have this address.
-            assert_eq!(fail(&group, json!({"bind": "192.0.2.1"})), 1);
+            fail(&group, json!({"bind": "192.0.2.1"}), 1);
             let [replica, _] = Group::others(group.wait_stable(FAILOVER));
             group.kill(replica);
             group.replace_pod(replica);
             group.start_member(replica);
 
             let valid = json!({"maxmemory": "100000000"});
-            assert_eq!(complete(&group, valid, "maxmemory", "100000000"), 0);
-            assert_eq!(fail(&group, json!({"maxmemory": "much"})), 0);
+            complete(&group, valid, "maxmemory", "100000000", 0);
+            fail(&group, json!({"maxmemory": "much"}), 0);
             let has_parser_error = |number| {
                 let (_, history) = group.kubesup(number).get("/v1/history");
                 history.contains("FATAL CONFIG FILE ERROR")
@@ -90,11 +98,8 @@ fn added_or_removed_line_restarts_redis() {
                 "{{#if cfg.line}}{{cfg.line}}{{/if}}\n"
             );
             let group = Group::start_for_edits(&[("config/redis.conf", template)]);
-            assert_eq!(
-                complete(&group, json!({"line": "databases 4"}), "databases", "4"),
-                3
-            );
-            assert_eq!(complete(&group, json!({}), "databases", "16"), 3);
+            complete(&group, json!({"line": "databases 4"}), "databases", "4", 3);
+            complete(&group, json!({}), "databases", "16", 3);
         },
     );
 }

@@ -121,6 +121,23 @@ impl Group {
         group
     }
 
+    /// Waits until every member is healthy and has passed a stability window. A Pod that has never been healthy takes an
+    /// edit without waiting for the canary, and the health check can lag behind the replication by one interval.
+    pub fn wait_verified(&self) {
+        let is_verified = |number| {
+            let status = self.kubesup(number).get("/v1/status").1;
+            let status: Value = serde_json::from_str(&status).unwrap_or_default();
+            !status["revisions"]["stable"].is_null() && self.health(number) == "OK"
+        };
+        wait_for("every member has a stable revision", SETUP_TIMEOUT, || {
+            if (0..MEMBERS).all(is_verified) {
+                Ok(())
+            } else {
+                Err(self.logs("a member is unverified"))
+            }
+        });
+    }
+
     /// Waits until every member reports this phase of the rollout.
     pub fn wait_for_phase(&self, phase: &str) {
         let sample = format!("kubesup_rollout_phase{{phase=\"{phase}\"}} 1");
@@ -423,17 +440,17 @@ impl Group {
     pub fn logs(&self, heading: &str) -> Lines {
         let mut text = heading.to_owned();
         for number in 0..MEMBERS {
-            let log = match &self.members[usize::from(number)] {
-                Some(Member::Running(kubesup)) => kubesup.log() + &kubesup.output(),
-                _ => "down".to_owned(),
+            // Redis writes far more lines than kubesup, so each has its own limit.
+            let logs = match &self.members[usize::from(number)] {
+                Some(Member::Running(kubesup)) => vec![kubesup.log(), kubesup.output()],
+                _ => vec!["down".to_owned()],
             };
-            let last: Vec<&str> = log.lines().rev().take(40).collect();
             text.push_str("\n--- redis-");
             text += &number.to_string();
-            text.push('\n');
-            for line in last.into_iter().rev() {
-                text += line;
-                text += "\n";
+            for log in logs {
+                let lines: Vec<&str> = log.lines().collect();
+                text.push('\n');
+                text += &lines[lines.len().saturating_sub(40)..].join("\n");
             }
         }
         Lines(text)
