@@ -61,8 +61,7 @@ group: default
 topology: standalone
 
 # Whether the first start waits for the Services in the bind setting: "strict" (wait) or "relaxed" (do not wait). With
-# "strict", kubesup starts the program only after all binds are satisfied. It also waits up to 60 seconds for each bind
-# to have a ready endpoint.
+# "strict", each Service must exist. A bind in the package's BINDS file also needs a member that can serve.
 binding-mode: strict
 
 # Services that the program depends on, as a comma-separated list of NAME:[NAMESPACE/]SERVICE[.GROUP][:address].
@@ -139,11 +138,11 @@ stability-window: 30s
 # container, or a command that runs with once.
 start-timeout: 60s
 
-# Interval between health checks [default: 30s for the hook, 10s for the health-check setting]. kubesup repeats a
-# failing check within 5 seconds. After a WARNING from the check, the next check runs within 30 seconds.
+# Interval between health checks [default: 10s, or 30s for the hook of a standalone topology]. kubesup repeats a failing
+# check within 5 seconds. After a WARNING from the check, the next check runs within 30 seconds.
 # health-check-interval: 30s
 
-# Timeout for each health check [default: 60s for the hook, 5s for the health-check setting].
+# Timeout for each health check [default: 5s, or 60s for the hook of a standalone topology].
 # health-check-timeout: 60s
 
 # Method for reloading the program, instead of the reconfigure hook: signal:HUP, http[s]://:PORT/PATH (POST),
@@ -246,8 +245,8 @@ log-format: plain
 # health-check: tcp://:5432
 
 # Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action. With the
-# health-check setting, failures report WARNING until they reach the threshold, and then CRITICAL. With the health-check
-# hook, kubesup reports each result immediately.
+# health-check setting, failures report WARNING until they reach the threshold, and then CRITICAL. So do timeouts of the
+# hook in a leader topology. Its other results apply immediately.
 health-check-threshold: 3
 
 # Delay between the start of the program and the first health check.
@@ -269,7 +268,8 @@ drain-delay: 3s
 # group.
 lease-duration: 15s
 
-# Time allowed for reconfiguring the leader as a follower before kubesup kills the program.
+# Time allowed for reconfiguring the leader as a follower before kubesup kills the program. A planned stop of a healthy
+# leader has its normal timeout instead, as long as the Lease is renewed.
 demotion-timeout: 3s
 
 # Set this Pod's kubesup.dev/role label to "leader" or "follower". A Service can use the label to select the leader.

@@ -14,6 +14,7 @@ mod hashed_name;
 mod manifests;
 pub mod rbac;
 mod report;
+mod restart_loop;
 mod rollout;
 mod rule;
 mod secrets;

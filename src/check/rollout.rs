@@ -1,6 +1,8 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
-use kubesup_settings::{Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode, Settings};
+use kubesup_settings::{
+    HealthCheck, Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode, Settings, Topology,
+};
 
 use crate::finding::Finding;
 use crate::rbac;
@@ -9,6 +11,7 @@ use crate::target::Target;
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(single_replica(target));
+    findings.extend(undetected_hang(target));
     if target.settings.rollout == RolloutMode::Canary {
         findings.extend(no_health_check(target));
         findings.extend(unconfirmed_reload(target));
@@ -26,12 +29,7 @@ fn single_replica(target: &Target<'_>) -> Option<Finding> {
         return None;
     }
     let settings = target.settings;
-    let package = target.package()?;
-    let restarts = match settings.reconfigure {
-        Some(Reconfigure::Restart) => true,
-        Some(_) => false,
-        None => !package.config.is_empty() && !package.hooks.contains_key(&Hook::Reconfigure),
-    };
+    let restarts = target.restarts_for_config(&target.package()?);
     let (key, _) = [
         (Key::Config, restarts && !settings.config.is_empty()),
         (Key::Templates, restarts && !settings.templates.is_empty()),
@@ -122,6 +120,22 @@ fn no_health_check(target: &Target<'_>) -> Option<Finding> {
     )
 }
 
+/// Warns if no check fails for a leader that hangs. The kernel still accepts connections for such a program.
+fn undetected_hang(target: &Target<'_>) -> Option<Finding> {
+    let detects_hang = match target.settings.health_check {
+        Some(HealthCheck::Http(_) | HealthCheck::Exec(_)) => true,
+        Some(HealthCheck::Tcp { .. } | HealthCheck::Udp { .. }) => false,
+        None => target.package()?.hooks.contains_key(&Hook::HealthCheck),
+    };
+    (target.settings.topology == Topology::Leader && !detects_hang).then(|| {
+let text = "no health check needs a response from the program, so a leader that hangs is never replaced";
+Finding::new(Rule::LeaderHealthCheck, text).with_setting(Key::Topology).with_suggestion(&[
+"kubesup.dev/health-check: http://:PORT/PATH     # or exec:COMMAND",
+"or use a health-check hook instead of that annotation",
+])
+})
+}
+
 /// Warns if a running program can get an edit without both a check and a confirmed reload.
 fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
     let settings = target.settings;
@@ -191,7 +205,7 @@ const NO_RELOAD: Gap = Gap {
 const NO_CONFIRMATION: Gap = Gap {
     key: Key::Reconfigure,
     cause: "the program does not confirm a reload",
-    fix: "add a confirmation: kubesup.dev/reconfigure-confirm: workers   # or output:TEXT",
+    fix: "add a confirmation: kubesup.dev/reconfigure-confirm: workers (or output:TEXT), with reconfigure-timeout: 10s",
 };
 
 const NO_CHECK: Gap = Gap {

@@ -71,7 +71,7 @@ rules! {
     InjectLabel "inject-label" Error "A Pod or workload has the label kubesup.dev/inject, which does not add kubesup to the Pod";
     UnlistedFile "unlisted-file" Warning "A project has a file in config/ or hooks/ that its kustomization does not provide at that path";
     NoToken "no-token" Error "The container has no service account token, which kubesup needs to call the API server";
-    ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, so each Pod runs as a group of one";
+    ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or selects only one role, so the members cannot discover each other";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a file, such as a certificate, changes";
     FileModes "file-modes" Warning "A file-modes path matches no file, so the mode is not applied";
@@ -80,9 +80,11 @@ rules! {
     HashedName "hashed-name" Warning "A watched ConfigMap or Secret has a name with kustomize's hash, so the Role cannot cover both the old and the new Pods";
     ServiceUnset "service-unset" Warning "A workload has several replicas but no service setting, so all replicas restart together to apply a change";
     SingleReplica "single-replica" Warning "A Deployment has one replica and restarts its program after an edit, so each edit is an outage that a rolling update would avoid";
+    RestartLoop "restart-loop" Warning "A file depends on the Pod's own readiness and its change restarts the program, so each restart causes another";
     RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
     RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a check, a confirmation of its reload, or a reload for a ConfigMap of files, so an edit becomes stable only after a program has started with it";
+    LeaderHealthCheck "leader-health-check" Warning "A leader has no health check, or one that only tests a port, so it keeps the Lease if its program hangs";
     // The Pod never starts.
     ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";

@@ -7,7 +7,7 @@ use crate::rule::Rule;
 use crate::target::Target;
 
 /// Labels that a controller adds to Pods, so the Pod template does not contain them.
-const CONTROLLER_LABELS: [&str; 9] = [
+const CONTROLLER_LABELS: [&str; 8] = [
     "job-name",
     "controller-uid",
     "controller-revision-hash",
@@ -16,7 +16,6 @@ const CONTROLLER_LABELS: [&str; 9] = [
     "pod-template-generation",
     "statefulset.kubernetes.io/pod-name",
     "apps.kubernetes.io/pod-index",
-    ROLE_LABEL,
 ];
 
 /// The prefix of the other labels that the Job controller adds.
@@ -36,16 +35,17 @@ pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
             missing.push(format!("{key}: {value}"));
         }
     }
-    if missing.is_empty() {
+    let suggestion = if selector.contains_key(ROLE_LABEL) {
+        format!("remove {ROLE_LABEL} from this selector, and select the role with a second Service")
+    } else if missing.is_empty() {
         return None;
-    }
+    } else {
+        let labels = missing.join(", ");
+        format!("fix the selector, or add to the Pod's labels: {{{labels}}}")
+    };
     let text = format!(
-        "the selector does not match this Pod, so the members of {} cannot discover each other",
+        "the selector does not match every Pod, so the members of {} cannot discover each other",
         target.subject.object
-    );
-    let suggestion = format!(
-        "fix the selector, or add to the Pod's labels: {{{}}}",
-        missing.join(", ")
     );
     Some(
         Finding::new(Rule::ServiceSelector, text)

@@ -1,5 +1,7 @@
 //! Converts the errors and warnings that `kubesup run` would report at startup into findings.
 
+use std::sync::Arc;
+
 use kubesup_render::error::{ConfigError, ConfigErrorKind, ConfigErrors};
 use kubesup_render::package::error::{DirectoryError, DirectoryWarning};
 use kubesup_render::package::shebang::shebang;
@@ -11,13 +13,22 @@ use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Key;
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_settings::private::Audience;
-use kubesup_state::{ClusterState, Part, Problem, WarningKind};
+use kubesup_state::{
+    BoundGroup, BoundLeader, ClusterState, Part, Problem, ServiceMember, WarningKind, stable_id,
+};
 
 use crate::files;
 use crate::finding::Finding;
+use crate::restart_loop;
 use crate::rule::Rule;
 use crate::secrets::ExternalSecrets;
 use crate::target::{Completeness, Target};
+
+/// The suggestion for a finding that appears only if a bind has a member.
+const MEMBER_HINT: [&str; 2] = [
+    "this happens once a bound Service has an endpoint; a member's cfg has only that Service's ports and exports",
+    "inside a block over members, write @root.cfg.NAME to read the package's own value",
+];
 
 /// Converts the errors from reading a package directory.
 pub fn directory_errors(errors: &[DirectoryError]) -> Vec<Finding> {
@@ -97,15 +108,39 @@ fn dependency(problem: &Problem) -> Finding {
     }
 }
 
+/// Returns whether the bind is empty because only a cluster creates the endpoints of a Service.
+fn awaits_endpoints(group: &BoundGroup) -> bool {
+    group.exists && group.external_name.is_none() && group.members.is_empty()
+}
+
+/// Returns the cluster state in which each bind that awaits endpoints has a leader with the Service's ports, or `None`
+/// if there is no such bind.
+fn with_sample_members(state: &ClusterState) -> Option<ClusterState> {
+    let me = state.members.get(state.pod.member_id().as_str())?;
+    let mut sampled = state.clone();
+    for group in sampled.binds.values_mut().filter(|it| awaits_endpoints(it)) {
+        let id = stable_id("", &group.service);
+        let ports = group.port_names.iter().map(|name| (name.clone(), 1));
+        let member = ServiceMember {
+            member_id: id.as_str().into(),
+            names: me.names.clone(),
+            ready: true,
+            serving: true,
+            terminating: false,
+            ports: Arc::new(ports.collect()),
+        };
+        group.members.insert(id.as_str().into(), Arc::new(member));
+        group.leader = BoundLeader::Member(id);
+    }
+    (sampled.binds != state.binds).then_some(sampled)
+}
+
 fn unsatisfied_binds(state: &ClusterState, base: &Package) -> Vec<Finding> {
     let mut findings = Vec::new();
     let statuses = binds::statuses(state, &base.metadata);
     for (status, group) in statuses.into_iter().zip(state.binds.values()) {
-        // Only a cluster creates the endpoints of a Service.
-        let awaits_endpoints =
-            group.exists && group.external_name.is_none() && group.members.is_empty();
         if let Some(message) = status.unsatisfied
-            && !awaits_endpoints
+            && !awaits_endpoints(group)
         {
             findings.push(Finding::new(Rule::Bind, message).with_setting(Key::Bind));
         }
@@ -133,7 +168,28 @@ fn render(
     let result = match target.completeness {
         Completeness::Complete => renderer
             .make_for(Roles::All, state, base, &settings, target.paths)
-            .map(|config| rendered(target, state, &config, unknown)),
+            .map(|config| {
+                let mut findings = rendered(target, state, &config, unknown);
+                // An empty bind skips the body of each loop over its members.
+                if let Some(state) = with_sample_members(state) {
+                    let result =
+                        renderer.make_for(Roles::All, &state, base, &settings, target.paths);
+                    let mut sampled = match result {
+                        Ok(config) => rendered(target, &state, &config, unknown),
+                        Err(errors) => configuration_errors(&errors),
+                    };
+                    sampled.retain(|it| !findings.contains(it));
+                    findings.extend(
+                        sampled
+                            .into_iter()
+                            .map(|it| it.with_suggestion(&MEMBER_HINT)),
+                    );
+                }
+                findings.extend(restart_loop::finding(target, |state| {
+                    renderer.make(state, base, &settings, target.paths).ok()
+                }));
+                findings
+            }),
         // A template can need values from the image.
         Completeness::Partial => renderer
             .check_inputs(state, base, target.settings)

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::Service;
 use kubesup_manifests::Objects;
 use kubesup_render::package::{Package, overlay};
 use kubesup_settings::paths::Paths;
-use kubesup_settings::{Layer, Layers, Settings};
+use kubesup_settings::{Hook, Layer, Layers, Reconfigure, Settings};
 use kubesup_state::ObservedState;
 
 use crate::subject::Subject;
@@ -63,6 +63,15 @@ impl Target<'_> {
             service.metadata.name.as_deref() == Some(name)
                 && namespace.is_none_or(|namespace| namespace == self.namespace)
         })
+    }
+
+    /// Returns whether a change to the rendered configuration restarts the program.
+    pub(crate) fn restarts_for_config(&self, package: &Package) -> bool {
+        match self.settings.reconfigure {
+            Some(Reconfigure::Restart) => true,
+            Some(_) => false,
+            None => !package.config.is_empty() && !package.hooks.contains_key(&Hook::Reconfigure),
+        }
     }
 
     /// Returns whether the container runs to completion.

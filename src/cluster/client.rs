@@ -400,6 +400,12 @@ impl Connection {
         self.client_with(Transport::send)
     }
 
+    /// Returns a client that opens its own connection, and closes it when the client is dropped.
+    pub(super) fn separate_client(&self) -> Client {
+        let transport = self.transport.separate();
+        self.client_with(move |_shared, request| transport.clone().send(request))
+    }
+
     /// Returns a client that passes each request and the shared transport to `send`.
     ///
     /// Builds kube's middleware stack without retries and tracing. Each client owns a small task (tower's buffer) that

@@ -75,7 +75,9 @@ async fn serve(
     let (sender, updates) = mpsc::channel(UPDATE_QUEUE);
     let client = connection.client();
     let task = Task {
+        connection: connection.clone(),
         client: client.clone(),
+        spare_client: None,
         namespace: identity.namespace.clone(),
         versions: Vec::new(),
         writing: None,
@@ -103,7 +105,10 @@ type Read = Result<Option<ApiLease>, kube::Error>;
 
 struct Task {
     config: ElectionConfig,
+    connection: Connection,
     client: kube::Client,
+    /// Replaces `client` from a timeout until the watch shows that the shared connection works.
+    spare_client: Option<kube::Client>,
     namespace: String,
     /// The most recent Lease objects, used as the base for writes.
     versions: Vec<ApiLease>,
@@ -152,8 +157,17 @@ impl Task {
         }
     }
 
+    /// Sends the next request on another connection. The transport needs longer than the renew deadline to detect that
+    /// a connection is dead. The shared one gets every second attempt, because a slow network may not allow a handshake.
+    fn switch_connection(&mut self) {
+        if self.spare_client.take().is_none() {
+            self.spare_client = Some(self.connection.separate_client());
+        }
+    }
+
     fn begin(&mut self, request: LeaseRequest) {
-        let (client, namespace) = (self.client.clone(), self.namespace.clone());
+        let client = self.spare_client.as_ref().unwrap_or(&self.client);
+        let (client, namespace) = (client.clone(), self.namespace.clone());
         let (lease, time_limit) = (self.config.lease.clone(), self.config.times.retry_period);
         match request {
             // The task is already watching the Lease.
@@ -211,6 +225,7 @@ impl Task {
             WatchUpdate::Error { error: problem, .. } => return Some(LeaseEvent::Watch(problem)),
             _ => return None,
         };
+        self.spare_client = None;
         Some(LeaseEvent::Seen(self.lease_snapshot(lease, observed_by)))
     }
 
@@ -268,7 +283,7 @@ impl Task {
                     events.push(LeaseEvent::Rejected(None));
                 }
             }
-            (None, _) => {}
+            (None, _) => self.switch_connection(),
         }
         if let Some(lease) = written.lease {
             self.cache_lease(lease);
@@ -292,6 +307,7 @@ impl Task {
             }
             Err(error) => {
                 debug!(%error, "cannot read the Lease");
+                self.switch_connection();
                 LeaseEvent::Read(number, None)
             }
         }

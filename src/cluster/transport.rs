@@ -52,10 +52,13 @@ pub(super) struct ResponseTimeout {
     pub(super) after: Duration,
 }
 
+type Connector = HttpsConnector<HttpConnector<Resolver>>;
+
 /// The HTTP transport to the API server. Clones share the connections.
 #[derive(Debug, Clone)]
 pub(super) struct Transport {
-    http: Client<HttpsConnector<HttpConnector<Resolver>>, Body>,
+    connector: Connector,
+    http: Client<Connector, Body>,
     response_timeout: Duration,
 }
 
@@ -83,14 +86,25 @@ impl Transport {
         if let Some(name) = server_name {
             https = https.with_server_name_resolver(FixedServerNameResolver::new(name));
         }
+        let connector = https.enable_all_versions().wrap_connector(tcp);
+        Transport::with_connector(connector, response_timeout)
+    }
+
+    /// Returns a transport with the same configuration and its own connections.
+    pub(super) fn separate(&self) -> Transport {
+        Transport::with_connector(self.connector.clone(), self.response_timeout)
+    }
+
+    fn with_connector(connector: Connector, response_timeout: Duration) -> Transport {
         let http = Client::builder(TokioExecutor::new())
             .timer(TokioTimer::new())
             // The pool considers a connection idle even while it carries watches, and would open another one.
             .pool_idle_timeout(None)
             .http2_keep_alive_interval(PING)
             .http2_keep_alive_timeout(PONG)
-            .build(https.enable_all_versions().wrap_connector(tcp));
+            .build(connector.clone());
         Transport {
+            connector,
             http,
             response_timeout,
         }

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::LeadershipEndReason;
-use crate::LeaseTimes;
+use crate::{LeadershipEndReason, LeaseTimes, ProgramHealth};
 
 /// The leadership of this member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -29,6 +28,8 @@ pub(super) struct Demotion {
     /// The time at which the main process group is killed. `None` during a shutdown, which holds the Lease until the
     /// program exits.
     pub(super) kill_at: Option<Duration>,
+    /// Whether a working program steps down for a restart or a transfer.
+    pub(super) is_planned: bool,
     pub(super) killed: bool,
     /// Whether another member may hold the Lease. A lost Lease is not renewed.
     pub(super) lost: bool,
@@ -50,14 +51,16 @@ impl HeldLease {
     pub(super) fn step_down(
         &mut self,
         reason: LeadershipEndReason,
+        health: ProgramHealth,
         now: Duration,
         times: &LeaseTimes,
     ) {
+        use LeadershipEndReason::{Leaving, Restart, Transfer};
         self.demotion.get_or_insert(Demotion {
             term: self.term,
             reason,
-            kill_at: (reason != LeadershipEndReason::Leaving)
-                .then_some(now + times.demotion_timeout),
+            kill_at: (reason != Leaving).then_some(now + times.demotion_timeout),
+            is_planned: matches!(reason, Restart | Transfer) && !health.is_failing(),
             killed: false,
             lost: false,
         });
@@ -71,6 +74,7 @@ impl HeldLease {
             term: self.term,
             reason,
             kill_at: None,
+            is_planned: false,
             killed: false,
             lost: true,
         });

@@ -129,6 +129,7 @@ pub enum ObservedBy {
 
 /// The status of the local service, as reported by the supervisor. Each report replaces the previous report.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent states")]
 pub struct Candidate {
     /// Whether the files have been rendered.
     pub rendered: bool,
@@ -138,6 +139,8 @@ pub struct Candidate {
     pub has_passed_as_leader: bool,
     /// Whether the main process is waiting to be restarted.
     pub down: bool,
+    /// Whether kubesup is waiting for the program's processes to exit. That wait has its own timeout.
+    pub is_stopping: bool,
     /// The number of unexpected exits of the main process or `init`.
     pub failures: u64,
     /// The term in which promotion is stuck, because the leader configuration cannot be rendered or applied.

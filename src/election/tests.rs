@@ -38,4 +38,6 @@ pub(super) enum Flaw {
     AcceptsStaleList,
     /// The leader keeps the Lease although promotion is stuck.
     IgnoresStuckPromotion,
+    /// A planned stop keeps its own timeout after the Lease is lost.
+    AwaitsStopAfterDeadline,
 }

@@ -296,6 +296,7 @@ impl Lifecycle {
             Event::Delivered { delivery, change } => {
                 self.on_delivered(delivery, change, now, &mut commands);
             }
+            Event::RestartPermitted(_) if self.may_drain_early() => self.drain(now, &mut commands),
             Event::RestartPermitted(permit) => self.permit_restart(permit),
             Event::DemotionBegun => self.awaits_demotion = true,
             Event::DemotionEnded => self.on_demotion_ended(),

@@ -45,7 +45,8 @@ pub enum Event {
     Verification(Verification),
     /// The verification needs a new health check result.
     CheckHealth,
-    /// The planned restart may begin. See [`Lifecycle::wants_restart`](crate::Lifecycle::wants_restart).
+    /// The planned restart may begin. See [`Lifecycle::wants_restart`](crate::Lifecycle::wants_restart) and
+    /// [`Lifecycle::may_drain_early`](crate::Lifecycle::may_drain_early).
     RestartPermitted(RestartPermit),
     /// A demotion has begun. The program does not start until the demoted files are on disk.
     DemotionBegun,
@@ -212,6 +213,10 @@ pub enum CleanupScope {
 
 /// How the verification of a change affects the lifecycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Verification {
     /// Whether health checks run at the short interval of the stability window.
     pub checks_often: bool,
@@ -219,4 +224,6 @@ pub struct Verification {
     pub can_roll_back: bool,
     /// Whether a start must wait for the files of a rollback.
     pub is_rolling_back: bool,
+    /// Whether an [early drain](crate::Lifecycle::may_drain_early) must continue, because its edit can still arrive.
+    pub awaits_edit: bool,
 }

@@ -94,6 +94,8 @@ pub enum Notice {
         signal: i32,
         /// The time until SIGKILL.
         grace: Duration,
+        /// Whether the stop is part of a demotion, which can end that time early.
+        is_demotion: bool,
     },
     /// A job did not stop within its grace period.
     Killed(Hook),
@@ -188,11 +190,21 @@ impl fmt::Display for Notice {
             Notice::RestartDue { reason } => {
                 write!(f, "restart required: {}", reason.description())
             }
-            Notice::Stopping { signal, grace } => write!(
-                f,
-                "stopping the main process with {}, waiting up to {grace:.1?} for it to exit",
-                kubesup_settings::signal::display(*signal)
-            ),
+            Notice::Stopping {
+                signal,
+                grace,
+                is_demotion,
+            } => {
+                let signal = kubesup_settings::signal::display(*signal);
+                write!(
+                    f,
+                    "stopping the main process with {signal}, waiting up to {grace:.1?} for it to exit"
+                )?;
+                if *is_demotion {
+                    f.write_str(" (only demotion-timeout after a failure or a lost Lease)")?;
+                }
+                Ok(())
+            }
             Notice::Killed(job) => {
                 write!(f, "{} did not stop in time and was killed", job.subject())
             }

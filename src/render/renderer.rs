@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use kubesup_settings::paths::Paths;
-use kubesup_settings::{Files, Settings, Topology};
+use kubesup_settings::{Bind, Files, Settings, Topology};
 use kubesup_state::ClusterState;
 
 use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
+use crate::package::binds::Exports;
 use crate::package::layers::Layers;
 use crate::package::redaction::SecretPaths;
 use crate::package::values::Values;
@@ -78,6 +79,7 @@ struct Located {
 struct Parsed {
     package: Arc<Package>,
     strictness: Strictness,
+    binds: Vec<Bind>,
     templates: Templates,
     install: Templates,
 }
@@ -184,6 +186,14 @@ impl Renderer {
         let reads = reads.chain(parsed.install.cfg_paths());
         let unused = layers.unused_keys(&package, &state.inputs.sources, reads);
         warnings.extend(unused.into_iter().map(RenderWarning::UnusedKey));
+        for (bind, group) in &state.binds {
+            if parsed.templates.reads_default_port(bind)
+                && let Some(port) = Exports::of(group).port_by_order().cloned()
+            {
+                let bind = bind.clone();
+                warnings.push(RenderWarning::PortByOrder { bind, port });
+            }
+        }
         let undefined = self.locate(&package, references);
         warnings.extend(undefined.into_iter().map(RenderWarning::Undefined));
         let shadowed = environment::shadowed(&state.inputs.env, &state.pod.container.variables);
@@ -331,7 +341,11 @@ impl Renderer {
         } else {
             Strictness::Lenient
         };
-        let same = |parsed: &Parsed| parsed.strictness == strictness && *parsed.package == package;
+        let same = |parsed: &Parsed| {
+            parsed.strictness == strictness
+                && parsed.binds == settings.binds
+                && *parsed.package == package
+        };
         if !self.parsed.as_ref().is_some_and(same) {
             // Free the previous templates first, so that only one version is in memory.
             self.parsed = None;
@@ -343,7 +357,8 @@ impl Renderer {
             self.parsed = Some(Parsed {
                 package: Arc::new(package),
                 strictness,
-                templates: templates.allowing(self.unknown),
+                binds: settings.binds.clone(),
+                templates: templates.with_binds(&settings.binds).allowing(self.unknown),
                 install: install.allowing(self.unknown),
             });
         }

@@ -1,5 +1,6 @@
 //! Parses and renders the templates of a package, and reports all errors. This module performs no I/O.
 
+mod absent_binds;
 mod blocks;
 pub mod context;
 pub(crate) mod engine;
@@ -25,6 +26,7 @@ pub use engine::Strictness;
 pub use error::TemplateError;
 use handlebars::Context;
 use helpers::Scope;
+use kubesup_settings::Bind;
 use limits::Guard;
 pub use limits::Limits;
 use serde_json::Value;
@@ -41,8 +43,7 @@ use crate::package::{Hook, Package, Source};
 #[derive(Debug)]
 pub struct Templates {
     registries: Vec<Registry>,
-    reach: Reach,
-    cfg_paths: Vec<dependencies::Keys>,
+    reads: dependencies::Reads,
     /// The unknown values that the templates can read.
     unknown: UnknownValues,
     /// Uses of syntax that worked differently in Habitat 1.
@@ -86,7 +87,7 @@ pub fn names_replicas(text: &str) -> bool {
         text: text.to_owned(),
     };
     let templates = parse(vec![("config", vec![("", &source)])], Strictness::Lenient);
-    templates.is_ok_and(|templates| templates.reach.named.replicas)
+    templates.is_ok_and(|templates| templates.reads.reach.named.replicas)
 }
 
 /// Returns a template that renders as `text`.
@@ -157,11 +158,8 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
         .take(MAX_PROBLEMS)
         .collect();
     if errors.is_empty() {
-        let (reach, cfg_paths) =
-            dependencies::analyze(registries.iter().flat_map(Registry::templates));
         Ok(Templates {
-            reach,
-            cfg_paths,
+            reads: dependencies::analyze(registries.iter().flat_map(Registry::templates)),
             unknown: UnknownValues::default(),
             registries,
             old_syntax,
@@ -174,7 +172,17 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
 impl Templates {
     fn with_checkpoints(mut self) -> Templates {
         for registry in &mut self.registries {
-            registry.insert_checkpoints();
+            registry.rewrite(checkpoints::insert);
+        }
+        self
+    }
+
+    /// Makes a block over one of these binds empty while the bind is absent.
+    pub(crate) fn with_binds(mut self, binds: &[Bind]) -> Templates {
+        if self.reads.reach.bind != Bound::Nothing {
+            for registry in &mut self.registries {
+                registry.rewrite(|template| absent_binds::allow(template, binds));
+            }
         }
         self
     }
@@ -183,9 +191,9 @@ impl Templates {
     /// even in strict mode, because the engine cannot tell them apart.
     pub(crate) fn allowing(mut self, unknown: UnknownValues) -> Templates {
         self.unknown = UnknownValues {
-            cfg: unknown.cfg && !self.cfg_paths.is_empty(),
-            env: unknown.env && self.reach.named.env,
-            files: unknown.files && self.reach.named.files,
+            cfg: unknown.cfg && !self.reads.cfg_paths.is_empty(),
+            env: unknown.env && self.reads.reach.named.env,
+            files: unknown.files && self.reads.reach.named.files,
         };
         if self.unknown.any() {
             self.registries.iter_mut().for_each(Registry::make_lenient);
@@ -232,12 +240,17 @@ impl Templates {
 
     /// Returns the context trees that the templates can access.
     pub fn reach(&self) -> Reach {
-        self.reach
+        self.reads.reach
     }
 
     /// Returns the paths in `cfg` that the templates can read, including everything under them.
     pub(crate) fn cfg_paths(&self) -> &[Vec<String>] {
-        &self.cfg_paths
+        &self.reads.cfg_paths
+    }
+
+    /// Returns whether a template names the `cfg.port` of this bind's members.
+    pub(crate) fn reads_default_port(&self, bind: &str) -> bool {
+        self.reads.default_ports.contains(bind)
     }
 
     /// Returns the uses of syntax that worked differently in Habitat 1.

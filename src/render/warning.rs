@@ -17,6 +17,17 @@ pub enum RenderWarning {
     /// A key has no default, and no template reads it.
     #[error("{0}")]
     UnusedKey(UnusedKey),
+    /// A template reads a `cfg.port` that changes if the bound Service gains a port.
+    #[error(
+        "bind {bind}: cfg.port is the Service's first port, currently {port}, so a new port can replace it; read the \
+         port by its name, as in cfg.{port}, or annotate the Service with kubesup.dev/export.port"
+    )]
+    PortByOrder {
+        /// The bind's name.
+        bind: String,
+        /// The name of the Service's first port.
+        port: String,
+    },
     /// The container's `env` overrides variables of the `env` setting. The message lists them.
     #[error("{0}")]
     ShadowedVariables(String),
@@ -31,7 +42,9 @@ impl Located for RenderWarning {
             RenderWarning::OldSyntax(error) => error.location(),
             RenderWarning::Undefined(value) => Some(&value.origin),
             RenderWarning::UnusedKey(key) => Some(&key.origin),
-            RenderWarning::ShadowedVariables(_) | RenderWarning::IgnoredCommand => None,
+            RenderWarning::PortByOrder { .. }
+            | RenderWarning::ShadowedVariables(_)
+            | RenderWarning::IgnoredCommand => None,
         }
     }
 
@@ -40,6 +53,7 @@ impl Located for RenderWarning {
             RenderWarning::OldSyntax(error) => error.line(),
             RenderWarning::Undefined(value) => value.line,
             RenderWarning::UnusedKey(_)
+            | RenderWarning::PortByOrder { .. }
             | RenderWarning::ShadowedVariables(_)
             | RenderWarning::IgnoredCommand => None,
         }

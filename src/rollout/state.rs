@@ -176,7 +176,8 @@ pub enum Outcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Load {
-    /// A Secret or a watched file has no result yet. A change to the cluster state is never pending.
+    /// A Secret or a watched file has no result yet. A change to the cluster state is pending only while it waits for a
+    /// restart.
     #[default]
     Pending,
     /// The program has loaded them, or the settings only write them.

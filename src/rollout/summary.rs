@@ -51,7 +51,7 @@ pub struct Summary {
 /// The number of members whose promotion must fail before `kubesup rollout status --wait` fails.
 ///
 /// A single failure can be specific to that Pod.
-const FAILED_PROMOTIONS: usize = 2;
+pub(crate) const FAILED_PROMOTIONS: usize = 2;
 
 /// The result of `kubesup rollout status --wait`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -202,7 +202,7 @@ impl fmt::Display for Wait {
             Wait::Load(pods) => write!(f, "{} to load the revision; if this lasts, check the log", Names(pods)),
             Wait::Inputs(pods) => write!(
                 f,
-                "{} to load the current Secrets and files; if this lasts, run kubesup status",
+                "{} to load the current endpoints, Secrets or files; if this lasts, run kubesup status",
                 Names(pods)
             ),
             Wait::Leader => f.write_str("a leader to be promoted and to pass the stability window; if this lasts, run kubesup status"),

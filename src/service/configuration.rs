@@ -189,10 +189,6 @@ impl Configuration {
         if !self.is_frozen(facts) && self.intake.follow_election(self.startup.gate(), facts) {
             self.revisions.revalidate();
         }
-        if is_due(self.startup.ready_wait_deadline()) {
-            self.startup.end_ready_wait();
-            self.intake.changed(now);
-        }
         if is_due(self.changes_deadline(facts)) {
             self.take_changes(facts);
         }
@@ -232,7 +228,6 @@ impl Configuration {
             self.outputs.push(Output::Frozen);
         }
         let deadlines = [
-            self.startup.ready_wait_deadline(),
             self.changes_deadline(facts),
             self.updater.render_deadline(),
             self.updater.check_deadline(),
@@ -346,7 +341,8 @@ impl Configuration {
         let state = Arc::clone(self.intake.state()?);
         // An interruption leaves the updater idle, so the loop runs at most twice.
         loop {
-            match schedule::next_job(&self.revisions, &self.updater, &state, now) {
+            let awaits_restart = self.awaits_restart;
+            match schedule::next_job(&self.revisions, &self.updater, &state, awaits_restart, now) {
                 NextJob::InterruptCheck => self.interrupt(now),
                 NextJob::Validate(candidate, revision) => {
                     // The `check` setting puts the candidate's files where the program reads them.
@@ -360,14 +356,23 @@ impl Configuration {
                     {
                         return Some(until);
                     }
-                    self.render(Purpose::Change, Some(candidate), revision, &state, now);
+                    self.render(
+                        Purpose::Change,
+                        Some(candidate),
+                        revision,
+                        &state,
+                        None,
+                        now,
+                    );
                     return None;
                 }
-                NextJob::Refresh(purpose, revision) => {
-                    self.render(purpose, None, revision, &state, now);
-                    return None;
+                NextJob::Refresh(purpose, revision, binds) => {
+                    return self.refresh(purpose, revision, &state, binds, facts);
                 }
-                NextJob::Wait(until) => return until,
+                NextJob::Wait(until) => {
+                    self.updater.record_rejected_binds();
+                    return until;
+                }
             }
         }
     }

@@ -113,6 +113,11 @@ impl UpdateError {
         !matches!(self, UpdateError::Config(_))
     }
 
+    /// Returns whether a template or the check has rejected the inputs, so that other inputs may succeed.
+    pub(crate) fn is_invalid_input(&self) -> bool {
+        matches!(self, UpdateError::Config(_) | UpdateError::Check(_))
+    }
+
     /// Returns the output of a failed check, if it printed any.
     pub(crate) fn check_output(&self) -> Option<&str> {
         match self {
@@ -175,6 +180,16 @@ impl RevisionError {
             reason: status.health_reason.clone(),
         }
     }
+}
+
+/// A bind whose latest data a template or the check rejects.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error(
+    "bind {name} keeps its previous data; check the ports, exports and endpoints of Service {service}"
+)]
+pub(crate) struct RejectedBind {
+    pub(crate) name: String,
+    pub(crate) service: String,
 }
 
 /// The reason why a running program keeps its previous files.

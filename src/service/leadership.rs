@@ -231,6 +231,7 @@ impl Leadership {
     }
 
     fn candidate(&self, program: &Lifecycle) -> Candidate {
+        let phase = program.status().phase;
         Candidate {
             rendered: self.rendered
                 && self.inputs == InputSource::Live
@@ -240,9 +241,10 @@ impl Leadership {
                 .promoted_at()
                 .is_some_and(|at| program.has_passed_check_since(at)),
             down: matches!(
-                program.status().phase,
+                phase,
                 Phase::Draining | Phase::BackingOff | Phase::PostStop | Phase::Finished
             ),
+            is_stopping: phase == Phase::Stopping,
             failures: self.failures,
             stuck: self.stuck,
             restarting: self.restarting,

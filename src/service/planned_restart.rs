@@ -250,10 +250,10 @@ impl RestartGate {
         }
         // The program has applied the new leader, and the edit must still wait for its turn.
         self.leader_changed &= !situation.program.has_loaded();
-        if situation.is_stopping || self.turn(situation) == RestartTurn::Wait {
+        if situation.is_stopping || !self.may_begin(situation) {
             return GateAction::Nothing;
         }
-        if holds_edit {
+        if holds_edit && !self.drains_early(situation) {
             return GateAction::ReleaseEdit;
         }
         if self.is_failing_leader(situation) {
@@ -323,16 +323,32 @@ impl RestartGate {
         }
     }
 
-    /// Returns whether a restart may begin. Otherwise, sets the timer and logs the reason.
+    /// Returns whether an edit that needs a restart may be written.
     pub(super) fn turn(&mut self, situation: &mut Situation<'_>) -> RestartTurn {
-        if (self.leader_changed && situation.program.wants_restart()) || self.may_begin(situation) {
+        if self.may_begin(situation) && !self.drains_early(situation) {
             RestartTurn::Now
         } else {
             RestartTurn::Wait
         }
     }
 
+    /// Returns whether a drain must precede the write. A leader writes first, because its demotion can be the restart.
+    fn drains_early(&mut self, situation: &Situation<'_>) -> bool {
+        let group = self.disrupted_group(situation);
+        situation.program.may_drain_early()
+            && situation.leadership.leader_term().is_none()
+            && group.is_some_and(|group| group.has_ready_peer)
+    }
+
+    /// Returns whether the next step of a restart may begin. Otherwise, sets the timer and logs the reason.
     fn may_begin(&mut self, situation: &mut Situation<'_>) -> bool {
+        if let Some(end) = situation.program.early_drain_end() {
+            self.due = (situation.now < end).then_some(end);
+            return self.due.is_none();
+        }
+        if self.leader_changed && situation.program.wants_restart() {
+            return true;
+        }
         // A member that looks unhealthy can still be part of a quorum, so it needs a slot too.
         if let Some(has_slot) = situation
             .rollout

@@ -353,10 +353,7 @@ impl Rollout {
             secret_names: Arc::clone(&latest.secret_names),
             secrets_id: latest.secrets,
             load,
-            rejection: rejection.map(|error| protocol::Rejection {
-                reason: private::omit(&error.to_string()),
-                is_final: !error.secrets.is_empty(),
-            }),
+            rejection,
             secrets,
             secret_changes,
             progress: progress.map(|(attempt, report)| (*attempt, to_progress(report))),

@@ -10,6 +10,7 @@ mod offline;
 mod planned_restart;
 mod pod;
 mod properties;
+mod rejected_bind;
 mod rejected_edit;
 mod rollback;
 mod rollout;

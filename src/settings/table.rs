@@ -74,8 +74,8 @@ macro_rules! table {
             BindingMode ["binding-mode" "MODE" Pod Is("strict")]
                 "Whether the first start waits for the Services in the bind setting: \
                  \"strict\" (wait) or \"relaxed\" (do not wait)"
-                + "With \"strict\", kubesup starts the program only after all binds are satisfied. It \
-                 also waits up to 60 seconds for each bind to have a ready endpoint."
+                + "With \"strict\", each Service must exist. A bind in the package's BINDS file also needs a \
+                 member that can serve."
                 { binding_mode: BindingMode =
                     one_of(&[("strict", BindingMode::Strict), ("relaxed", BindingMode::Relaxed)]).unwrap_or(BindingMode::Strict) };
             Bind ["bind" "BINDS" Pod Unset("db:postgres")]
@@ -152,12 +152,12 @@ macro_rules! table {
                 + "A task is a Job, an ordinary init container, or a command that runs with once."
                 { start_timeout: Duration = positive() };
             HealthCheckInterval ["health-check-interval" "DURATION" Pod Unset("30s")]
-                "Interval between health checks [default: 30s for the hook, 10s for the health-check setting]"
+                "Interval between health checks [default: 10s, or 30s for the hook of a standalone topology]"
                 + "kubesup repeats a failing check within 5 seconds. After a WARNING from the check, the next check \
                  runs within 30 seconds."
                 { health_check_interval: Duration = health_check_time(30, 10) };
             HealthCheckTimeout ["health-check-timeout" "DURATION" Pod Unset("60s")]
-                "Timeout for each health check [default: 60s for the hook, 5s for the health-check setting]"
+                "Timeout for each health check [default: 5s, or 60s for the hook of a standalone topology]"
                 { health_check_timeout: Duration = health_check_time(60, 5) };
             Reconfigure ["reconfigure" "METHOD" Pod Unset("signal:HUP")]
                 "Method for reloading the program, instead of the reconfigure hook: signal:HUP, \
@@ -277,7 +277,7 @@ macro_rules! table {
             HealthCheckThreshold ["health-check-threshold" "N" Pod Is("3")]
                 "Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action"
                 + "With the health-check setting, failures report WARNING until they reach the threshold, and then \
-                 CRITICAL. With the health-check hook, kubesup reports each result immediately."
+                 CRITICAL. So do timeouts of the hook in a leader topology. Its other results apply immediately."
                 { health_check_threshold: u32 = parsed(count).unwrap_or(1) };
             HealthCheckStartDelay ["health-check-start-delay" "DURATION" Pod Is("0s")]
                 "Delay between the start of the program and the first health check"
@@ -301,7 +301,8 @@ macro_rules! table {
                  3 seconds more than demotion-timeout. Use the same value for all members of a group."
                 { lease: LeaseTimes = lease() };
             DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
-                "Time allowed for reconfiguring the leader as a follower before kubesup kills the program";
+                "Time allowed for reconfiguring the leader as a follower before kubesup kills the program"
+                + "A planned stop of a healthy leader has its normal timeout instead, as long as the Lease is renewed.";
             RoleLabel ["role-label" "BOOL" Pod Is("false")]
                 "Set this Pod's kubesup.dev/role label to \"leader\" or \"follower\""
                 + "A Service can use the label to select the leader. Requires permission to patch Pods (see \

@@ -78,11 +78,11 @@ impl BoundGroup {
             |member| member.ready,
             |member| member.serving && member.terminating,
         ];
-        let members = || self.members.values().map(AsRef::as_ref);
+        let members = members::by_name(&self.members);
         let best = preferences
             .into_iter()
-            .find(|matches| members().any(matches));
-        let best = members().filter(move |member| best.is_some_and(|matches| matches(member)));
+            .find(|matches| members.clone().any(matches));
+        let best = members.filter(move |member| best.is_some_and(|matches| matches(member)));
         // A Pod can lack a named target port. The Service sends that port's requests to the other Pods.
         let any_has_port = best.clone().any(|member| self.has_port(member));
         best.filter(move |member| !any_has_port || self.has_port(member))
@@ -95,10 +95,9 @@ impl BoundGroup {
 
     /// Returns the leader, or otherwise the member that is most likely to serve a request.
     pub fn first(&self) -> Option<&ServiceMember> {
-        let members = self.members.values().map(AsRef::as_ref);
         self.leader()
             .or_else(|| self.alive().min_by_key(|member| !member.serving))
-            .or_else(|| members.min_by_key(|member| member.terminating))
+            .or_else(|| members::by_name(&self.members).min_by_key(|member| member.terminating))
     }
 
     /// Returns the member that is the leader.

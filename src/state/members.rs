@@ -248,6 +248,19 @@ pub fn peers(slices: &[EndpointSlice], service: &str) -> Vec<Peer> {
     members.values().map(|member| member.peer()).collect()
 }
 
+/// Returns the members in the order that templates see. A replaced Pod of a StatefulSet keeps its position.
+pub fn by_name(members: &Members) -> impl Iterator<Item = &ServiceMember> + Clone {
+    let mut sorted: Vec<&ServiceMember> = members.values().map(AsRef::as_ref).collect();
+    sorted.sort_by_cached_key(|&member| {
+        let names = member.names.unpack();
+        let name = names.pod_name.unwrap_or(names.hostname);
+        // `web-10` follows `web-9`.
+        let prefix = name.rsplit_once('-').map_or(name, |(prefix, _)| prefix);
+        (prefix, name.len(), name)
+    });
+    sorted.into_iter()
+}
+
 impl ServiceMember {
     /// Returns the rollout's view of this member.
     pub fn peer(&self) -> Peer {

@@ -1,5 +1,6 @@
 //! Tests `kubesup check`: the effective settings, the findings and the suggested fixes.
 
+mod endpoints;
 mod formats;
 mod package;
 mod protection;

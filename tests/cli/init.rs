@@ -175,6 +175,7 @@ fn overlay_has_own_pods_and_needed_permissions() {
         &dir,
         r"touch web/secrets.toml; sed -i '/^# secretGenerator/,$s/^# //' web/kustomization.yaml
           sed -i 's|# \(kubesup.dev/secrets.*\)|\1\n        kubesup.dev/topology: leader|' web/deployment.yaml
+          sed -i 's|tcp://pod-ip:1|http://pod-ip:1/|' web/deployment.yaml
           kubesup rbac -k web >web/rbac.yaml; echo >>prod/kustomization.yaml",
     );
     for (edit, name) in [(":", "prod-web"), ("echo 'nameSuffix: -eu'", "prod-web-eu")] {
@@ -446,4 +447,20 @@ fn invalid_input_names_fix_and_writes_nothing() {
         );
         assert_eq!(files(), before, "{arguments}");
     }
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn project_without_port_has_headless_service() {
+    let dir = TestDir::new();
+    let output = succeeds(&dir, "kubesup init worker --image app -- app");
+    assert!(output.contains("has no health check"), "{output}");
+    assert_eq!(
+        find(&build(&dir, "worker"), "Service")["spec"]["clusterIP"],
+        "None"
+    );
+    succeeds(
+        &dir,
+        "kubesup init job --image app --health-check exec:ping -- app; kubesup check --strict -k job",
+    );
 }

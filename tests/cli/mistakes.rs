@@ -445,7 +445,7 @@ const INVOCATIONS: &[Mistake] = &[
             selector: "{app: other}",
             ..Call::PLAIN
         }),
-        cause: "the selector does not match this Pod",
+        cause: "the selector does not match every Pod",
         suggestion: "labels: {app: other}",
         channels: &[Log],
         code: Some(1),

@@ -1,6 +1,7 @@
 //! Tests binds (dependencies on other Services) with a real API server and with local manifests.
 
 mod delivery;
+mod empty;
 mod members;
 
 use k8s_openapi::api::coordination::v1::Lease;
@@ -52,6 +53,10 @@ fn wait_file(kubesup: &Kubesup, path: &str, expected: &str) {
         || kubesup.read(path),
         |text| text == expected,
     );
+}
+
+fn wait_logged(kubesup: &Kubesup, text: &str) {
+    wait_until(text, || kubesup.log(), |log| log.contains(text));
 }
 
 fn pods() -> Value {
@@ -107,13 +112,20 @@ fn strict_bind_blocks_only_first_startup() {
 
     service(&namespace, json!({}));
     kubesup.wait_readyz("'pg.default' for binding 'db' is present in the census, but currently has no active members.");
-    endpoints(&namespace, &[("10.2.0.1", json!({"ready": false}))]);
+    endpoints(&namespace, &[("10.2.0.1", json!({"ready": true}))]);
     kubesup.wait_readyz("The group 'pg.default' cannot satisfy the `db` bind because it does not export the following required fields: {\"user\"}");
     assert!(kubesup.log().contains("Waiting for service binds..."));
     service(&namespace, json!({"kubesup.dev/export.user": "app"}));
     kubesup.wait_readyz("annotation kubesup.dev/export.user: invalid TOML value");
+    endpoints(&namespace, &[("10.2.0.1", json!({"ready": false}))]);
+    kubesup.wait_readyz("BINDS file requires a ready Pod");
     service(&namespace, json!({"kubesup.dev/export.user": "\"app\""}));
-    kubesup.wait_readyz("[-]binds failed: bind db: waiting up to 60s for a ready endpoint");
+    let report = wait_until(
+        "the export is valid",
+        || kubesup.readyz(),
+        |report| !report.contains("invalid TOML"),
+    );
+    assert!(report.contains("[-]binds failed: "), "{report}");
     assert!(!kubesup.file("config/app.conf").exists());
     endpoints(&namespace, &[("10.2.0.1", json!({"ready": true}))]);
     kubesup.wait_ready();

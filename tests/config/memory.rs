@@ -125,19 +125,20 @@ fn config_map_with_80000_keys_uses_limited_memory() {
     let kubesup = kubesup.flag("--name", "demo").start();
     kubesup.wait_ready();
     let before = kubesup.memory_peak();
+    // A debug build needs about 9 seconds of CPU time to parse the large file. One edit can cause two notifications, so
+    // the next edit can also wait that long.
+    let wait_readyz = |text: &str| {
+        wait_for(text, SETUP_TIMEOUT, || {
+            let readyz = kubesup.readyz();
+            readyz.contains(text).then_some(()).ok_or(readyz)
+        });
+    };
     for suffix in ["..x", ".toml"] {
         let keys = (0..80_000).map(|number| format!("  k{number}{suffix}: '='\n"));
         write(&keys.collect::<Vec<_>>().concat());
-        // A debug build needs about 9 seconds of CPU time to parse the file.
-        wait_for("the edit is rejected", SETUP_TIMEOUT, || {
-            let readyz = kubesup.readyz();
-            readyz
-                .contains("[-]config failed")
-                .then_some(())
-                .ok_or(readyz)
-        });
+        wait_readyz("[-]config failed");
         write("  greeting: valid\n");
-        kubesup.wait_readyz("[+]config ok");
+        wait_readyz("[+]config ok");
     }
     let added = kubesup.memory_peak().saturating_sub(before);
     assert!(added < MEMORY_LIMIT, "{added} bytes");

@@ -127,7 +127,8 @@ impl Fixture {
             }
             "examples/nginx/README.md" | "examples/haproxy/README.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
-                let web = "kubectl create deployment web --image=web && kubectl expose deployment web --port=80";
+                let web = "kubectl create deployment web --image=web && kubectl expose deployment web --port=80 && \
+                    kubectl patch service web --patch='spec: {ports: [{name: http, port: 80}]}'";
                 fixture.shell(web).expect("the Service web");
                 (fixture, None)
             }

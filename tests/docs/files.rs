@@ -68,8 +68,8 @@ fn yaml(text: &str, location: &str) -> Value {
 }
 
 /// Returns a bound Service with one member.
-fn bound(namespace: &str, name: &str, port: u16) -> Vec<Value> {
-    let ports = json!([{"name": "main", "port": port}]);
+fn bound(namespace: &str, name: &str, port_name: &str, port: u16) -> Vec<Value> {
+    let ports = json!([{"name": port_name, "port": port}]);
     vec![
         json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace}, "spec": {"ports": ports}}),
         json!({
@@ -92,11 +92,11 @@ fn annotation_export_and_template_snippets_work_together() {
         let part = yaml(&block.text, &block.location);
         let part = part.pointer("/metadata/annotations").unwrap_or(&part);
         for (key, value) in part.as_object().expect("annotations") {
-            // Several pages set `kubesup.dev/link`, so join their values.
-            let links = annotations[key].as_str();
-            let links = links.filter(|_| key == "kubesup.dev/link");
-            annotations[key] = match (links, value.as_str()) {
-                (Some(links), Some(more)) => json!(format!("{links},{more}")),
+            // Several snippets set these lists, so join their values.
+            let list = annotations[key].as_str();
+            let list = list.filter(|_| key == "kubesup.dev/link" || key == "kubesup.dev/bind");
+            annotations[key] = match (list, value.as_str()) {
+                (Some(list), Some(more)) => json!(format!("{list},{more}")),
                 _ => value.clone(),
             };
         }
@@ -125,8 +125,9 @@ fn annotation_export_and_template_snippets_work_together() {
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "app-secret"}, "stringData": {"password": "…"}}),
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "web-tls"}, "stringData": {"tls.key": "…"}}),
     ];
-    objects.extend(bound("default", "web", 80));
-    let mut postgres = bound("default", "postgres", 5432);
+    objects.extend(bound("default", "web", "http", 80));
+    objects.extend(bound("default", "admin", "http", 81));
+    let mut postgres = bound("default", "postgres", "sql", 5432);
     for block in files(BlockKind::Exports) {
         postgres[0]["metadata"] = yaml(&block.text, &block.location)["metadata"].clone();
         assert_accepted(&namespace, "-", &postgres[0].to_string(), &block.location);
@@ -152,11 +153,15 @@ fn annotation_export_and_template_snippets_work_together() {
     );
     assert_eq!(rendered.code, Some(0), "{rendered:?}");
     let servers = std::fs::read_to_string(dir.path().join("results/config/servers.conf"));
-    // The port comes from the Service's export annotation.
-    assert!(
-        servers.expect("a file").contains("TXT \"10.0.0.1:6432\""),
-        "{rendered:?}"
-    );
+    let servers = servers.expect("a file");
+    // The first port comes from the Service's export annotation.
+    for line in [
+        "TXT \"postgres.default.svc:6432\"",
+        "server 10.0.0.1:80;",
+        "server 10.0.0.1:81;",
+    ] {
+        assert!(servers.contains(line), "{servers}");
+    }
 }
 
 /// Returns the output of kubesup for a valid configuration and for a template that exceeds the render limits.
@@ -220,4 +225,35 @@ fn documented_messages_match_real_output() {
             );
         }
     }
+}
+
+/// An edit that the program refuses delays endpoint changes for the whole timeout.
+#[test]
+fn each_confirmation_has_short_timeout() {
+    let blocks = super::blocks::blocks().into_iter();
+    let mut texts: Vec<_> = blocks.map(|it| (it.location, it.text)).collect();
+    let roots = ["examples", "manifests", "src/cli/commands/init/starter"];
+    let mut paths = Vec::from(roots.map(|it| repository().join(it)));
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            let entries = path.read_dir().expect("a directory").flatten();
+            paths.extend(entries.map(|it| it.path()));
+        } else if path.extension().is_some_and(|it| it == "yaml") {
+            let text = std::fs::read_to_string(&path).expect("a file");
+            texts.push((path.display().to_string(), text));
+        }
+    }
+    let confirmations = |text: &str| text.matches("reconfigure-confirm: ").count();
+    let short_timeouts = |text: &str| {
+        let values = text.split("reconfigure-timeout: ").skip(1);
+        let seconds = values.filter_map(|it| it.split_once('s')?.0.parse::<u32>().ok());
+        seconds.filter(|seconds| *seconds <= 10).count()
+    };
+    assert!(texts.iter().any(|(_, text)| confirmations(text) > 0));
+    texts.retain(|(_, text)| short_timeouts(text) < confirmations(text));
+    let locations: Vec<_> = texts.iter().map(|(location, _)| location).collect();
+    assert!(
+        locations.is_empty(),
+        "add a reconfigure-timeout of at most 10s to {locations:?}"
+    );
 }

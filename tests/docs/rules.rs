@@ -45,6 +45,9 @@ const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the
 const NEEDS_NODE: &str =
     "requires a kubelet; `make test-node-short` runs the command from its page";
 
+/// The reason for skipping the commands that change the password of the Redis example.
+const NEEDS_REDIS: &str = "requires a kubelet; `make compare-failover` runs the command";
+
 /// The command prefixes and their modes. The first matching row applies.
 const COMMANDS: &[(&str, Mode)] = &[
     ("cargo run -- run -f examples/demo", Mode::StartDemo),
@@ -79,6 +82,13 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::Skip(NEEDS_NODE),
     ),
     ("kubesup leader show --service dns", Mode::Skip(NEEDS_NODE)),
+    ("touch run.sh", Mode::Skip(NEEDS_NODE)),
+    ("kubesup init worker ", Mode::Skip(NEEDS_NODE)),
+    ("kubesup rbac -k worker ", Mode::Skip(NEEDS_NODE)),
+    (
+        "kubesup leader show --service worker",
+        Mode::Skip(NEEDS_NODE),
+    ),
     ("printf 'extraObjects:", Mode::Skip(NEEDS_NODE)),
     ("kubectl apply -f rbac.yaml", Mode::Skip(NEEDS_NODE)),
     ("kubectl delete -f rbac.yaml", Mode::Skip(NEEDS_NODE)),
@@ -113,6 +123,9 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::ClusterDry,
     ),
     ("kubectl apply -f examples/", Mode::Cluster),
+    ("store_passwords", Mode::Skip(NEEDS_REDIS)),
+    ("roll_out_passwords", Mode::Skip(NEEDS_REDIS)),
+    ("for pod in ", Mode::Skip(NEEDS_REDIS)),
     ("kubectl patch configmap ", Mode::Skip(NEEDS_NODE)),
     ("kubectl apply -f app.yaml", Mode::Cluster),
     ("kubectl create configmap ", Mode::Cluster),
@@ -190,7 +203,8 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "command: [/kubesup/", BlockKind::Recipe),
     ("yaml", "kubesup.dev/", BlockKind::Annotations),
     ("yaml", "metadata:\n  name: postgres", BlockKind::Exports),
-    ("handlebars", "{{#if bind.db}}", BlockKind::Template),
+    ("handlebars", "local-data: 'db.", BlockKind::Template),
+    ("handlebars", "upstream web {", BlockKind::Template),
     ("handlebars", "{{#if svc.leader}}", BlockKind::Template),
     ("handlebars", "greeting = ", BlockKind::DemoExcerpt),
     (
@@ -205,6 +219,17 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("text", "", BlockKind::Message),
     ("yaml", "resources: [../dns]", BlockKind::Kustomization),
     ("yaml", "patches:", BlockKind::Kustomization),
+    ("yaml", "---\napiVersion: v1", BlockKind::Kustomization),
+    (
+        "handlebars",
+        "{{#if svc.me.leader}}",
+        BlockKind::Kustomization,
+    ),
+    (
+        "handlebars",
+        "#!/bin/sh\n{{#if svc.me.leader}}",
+        BlockKind::Kustomization,
+    ),
     ("yaml", "generatorOptions:", BlockKind::Kustomization),
     ("yaml", "- name: dns-templates", BlockKind::Kustomization),
     ("yaml", "extraInitContainers:", BlockKind::OtherTool),

@@ -197,3 +197,31 @@ fn long_lease_duration_outlasts_api_server_outage() {
     assert_eq!(group.holder().1, 1);
     assert_eq!(group.entries(&leader).len(), 1, "{:#?}", group.journal());
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn dropped_connections_keep_leader() {
+    let group = Group::new(Timing::Defaults);
+    let proxy = TcpProxy::to(group.namespace.server);
+    let members = [(0, "starts leads 1"), (1, "starts follows")].map(|(number, role)| {
+        group.pod(number);
+        let member = group.start_with(number, group.namespace.kubesup_via(&proxy));
+        group.wait(&member, role);
+        member
+    });
+    proxy.drop_silently();
+    // The follower sees no renewal, and tries to acquire the Lease. By then, the first renew deadline has passed.
+    crate::support::wait_for(
+        "the follower reads or acquires the Lease",
+        super::journal::LONG_TIMEOUT,
+        || {
+            let log = members[1].kubesup.log();
+            (log.contains("read the Lease directly") || group.holder().1 > 1)
+                .then_some(())
+                .ok_or(log)
+        },
+    );
+    let log = members[0].kubesup.log();
+    assert!(!log.contains("ending leadership"), "{log}");
+    assert_eq!(group.assert_terms(), 1);
+}

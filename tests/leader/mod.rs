@@ -12,6 +12,7 @@ mod lease;
 mod lease_denied;
 mod permissions;
 mod planned_restart;
+mod planned_stop;
 mod promotion;
 mod rejected_edit;
 mod rendering;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 
-use super::group::{Group, KILL, Member, TERM, Timing};
+use super::group::{Group, KILL, Member, STOP, TERM, Timing};
 use super::journal::{Entry, now};
 use crate::support::kubesup::signal_process;
 use crate::support::wait_until;
@@ -128,4 +128,30 @@ fn refused_promotion_does_not_count_as_leader_in_metrics() {
     members[1].kubesup.wait_readyz("[-]config failed");
     let text = metrics(1, "kubesup_leader_term 2");
     assert!(text.contains("\nkubesup_leader 0\n"), "{text}");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn hanging_hook_warns_and_then_ends_leadership() {
+    let group = Group::new(Timing::Defaults);
+    group.hook("run", "echo $$ >{{pkg.svc_var_path}}/pid\nnote starts $(cat {{pkg.svc_config_path}}/role)\nexec sleep 1000\n");
+    group.hook(
+        "health-check",
+        "! grep -qs stopped /proc/$(cat {{pkg.svc_var_path}}/pid)/status || exec sleep 1000\n",
+    );
+    let members = group.members(2);
+    let leader = &members[0].kubesup;
+    leader.wait_ready();
+    signal_process(members[0].program(), STOP);
+    let since = now();
+
+    wait_until(
+        "a check times out",
+        || leader.log(),
+        |log| log.contains("raise health-check-timeout"),
+    );
+    assert_eq!(leader.get("/readyz").0, 200, "{}", leader.log());
+    let took = group.wait_term(2).at.saturating_sub(since);
+    assert!(took.as_secs() < 45, "{took:?}");
+    assert_eq!(leader.get("/readyz").0, 503, "{}", leader.log());
 }

@@ -5,6 +5,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"
 . "$here/readme/project.sh"
+. "$here/readme/leader.sh"
 . "$here/readme/guide.sh"
 
 test_example() {
@@ -33,7 +34,7 @@ sys.exit(not has(json.load(sys.stdin)[0], json.loads(sys.argv[1])[0]))' "$(block
 
 prepare_node
 tests=()
-[ $# -gt 0 ] || set -- example project tutorial project_guides environments helm_3 helm_4 gate
+[ $# -gt 0 ] || set -- example project tutorial project_guides leader worker environments helm_3 helm_4 gate
 for name; do
   "test_$name" &
   tests+=($!)

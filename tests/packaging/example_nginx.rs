@@ -1,6 +1,8 @@
 //! Tests `examples/nginx` with the real nginx: it balances over the ready members of a bound Service and reloads
 //! without dropping requests.
 
+mod endpoints;
+
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

@@ -210,6 +210,9 @@ impl Group {
         if !verbs.is_empty() {
             rules.push(rule("configmaps", STATE, verbs));
         }
+        if self.annotations["kubesup.dev/bind"].is_string() {
+            rules.push(rule("services", "db", &["list", "watch"]));
+        }
         if self.may_read_workload {
             rules.push(json!({"apiGroups": ["apps"], "resources": ["deployments"], "resourceNames": ["demo"], "verbs": ["list", "watch"]}));
         }

@@ -1,6 +1,6 @@
 //! Tests that `kubesup rollout status --wait` succeeds only for changes that the programs have loaded.
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -234,6 +234,25 @@ fn wait_fails_while_endpoints_are_rejected() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn wait_fails_while_bound_service_is_missing() {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/rollout-timeout"] = json!("10s");
+    group.annotations["kubesup.dev/bind"] = json!("db:db");
+    group.grant(ALL_VERBS);
+    let service = json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None"}});
+    group.namespace.put::<Service>(service.clone());
+    group.start(1);
+    group.namespace.delete::<Service>("db");
+    group.expect_status("a new Pod cannot start");
+    assert_outcome(&group.wait("1m"), 1, "Create Service");
+    group.edit("new");
+    group.expect_journal(0, &["old", "new"]);
+    group.namespace.put::<Service>(service);
+    group.expect_status(SUCCESS);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn wait_fails_if_program_cannot_lead() {
     let mut group = Group::without_role();
     group.annotations["kubesup.dev/topology"] = json!("leader");
@@ -385,4 +404,29 @@ fn briefly_healthy_pod_falls_back_from_unconfirmed_edit() {
     group.add(1);
     group.expect_status("demo-1 could not start with it");
     assert_eq!(group.journal(1), ["old"]);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn edit_that_hangs_each_new_leader_is_rolled_back() {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/topology"] = json!("leader");
+    group.annotations["kubesup.dev/stability-window"] = json!("10s");
+    group.grant(ALL_VERBS);
+    // A new role restarts the program, which is unhealthy from its startup.
+    group.extend_hook("run", "echo {{svc.me.leader}}-{{cfg.greeting}}");
+    group.package.write(
+        "hooks/health-check",
+        "#!/bin/sh\nsleep 1\ntest {{svc.me.leader}}-{{cfg.greeting}} != true-new || exit 2\n",
+    );
+    group.annotations["kubesup.dev/health-check-threshold"] = json!("3");
+    group.start(2);
+    group.edit("new");
+    group.until(
+        "the first leader has stepped down",
+        |group| group.kubesup(0).log() + &group.kubesup(1).log(),
+        |log| log.contains("the health check keeps failing"),
+    );
+    group.settle("Failed", "old");
+    assert_outcome(&group.wait("1m"), 1, "the program failed as the leader");
 }

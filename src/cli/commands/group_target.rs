@@ -1,5 +1,6 @@
 //! Connects to the cluster of the service group that `kubesup leader` or `kubesup rollout` acts on.
 
+use clap::Args;
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_check::{CheckInput, ResolvedPod, Subject};
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
@@ -9,10 +10,36 @@ use kubesup_rollout::{ErrorKind, RolloutError, WorkloadRef};
 use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load};
 use kubesup_state::PodIdentity;
 
-use super::container;
 use super::failure::Failure;
 use super::inspect::{LivePod, in_cluster};
+use super::run::ClusterFlags;
+use super::{container, workload_argument};
 use crate::{ProcessEnv, StartError, inputs};
+
+/// The flags that select a service group.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub(super) struct GroupFlags {
+    /// Deployment, StatefulSet or DaemonSet of the group, such as deployment/web
+    #[arg(value_parser = workload_argument::parse, conflicts_with = "service")]
+    pub(super) workload: Option<WorkloadRef>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Namespace of the group [default: the namespace of this Pod or of the context]
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// Peer Service of the group [default: the Service of the Pod in which this command runs]
+    #[arg(long)]
+    pub(super) service: Option<String>,
+    /// Group name [default: "default" with --service, otherwise the group of the workload or this Pod]
+    #[arg(long)]
+    pub(super) group: Option<String>,
+}
+
+impl GroupFlags {
+    pub(super) fn cluster_options(&self) -> KubeconfigOptions {
+        self.cluster.clone().with_namespace(self.namespace.clone())
+    }
+}
 
 /// A connection to the namespace of a group.
 pub(super) struct GroupTarget {

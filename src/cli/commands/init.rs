@@ -109,11 +109,7 @@ fn context(arguments: &Arguments, name: &str, templates: &[Template], command: &
     let health_port = tcp.or(ports.first());
     let port_check =
         health_port.map(|port| format!("{}://pod-ip:{}", port.protocol.name(), port.number));
-    let health_check = arguments
-        .health_check
-        .clone()
-        .or(port_check)
-        .unwrap_or_default();
+    let health_check = arguments.health_check.clone().or(port_check);
     // The kubelet turns `$$` into `$`.
     let words = command
         .iter()
@@ -127,8 +123,8 @@ fn context(arguments: &Arguments, name: &str, templates: &[Template], command: &
         "command": words.collect::<Vec<_>>(),
         "ports": ports,
         "health_port": health_port,
-        "health_check": scalar(&health_check),
-        "is_port_check": arguments.health_check.is_none(),
+        "health_check": health_check.as_deref().map(scalar),
+        "is_port_check": arguments.health_check.is_none() && health_port.is_some(),
         "has_low_port": ports.iter().any(|port| port.number < 1024),
         "directories": templates::directories(templates),
         "first_template": templates.first().map_or("FILE", |template| &template.path),

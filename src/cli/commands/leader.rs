@@ -103,18 +103,17 @@ async fn find(
     process_env: &ProcessEnv,
 ) -> Result<(GroupLease, String), Failure> {
     const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP], --lease NAME or a workload such as statefulset/db";
-    let name = match (&arguments.lease, &arguments.service) {
+    let flags = &arguments.flags;
+    let (options, group) = (&flags.cluster_options(), flags.group.as_deref());
+    let name = match (&arguments.lease, &flags.service) {
         (Some(lease), _) => Some(lease.clone()),
-        (None, Some(service)) => {
-            let group = arguments.group.as_deref().unwrap_or("default");
-            Some(lease_name(service, group))
-        }
+        (None, Some(service)) => Some(lease_name(service, group.unwrap_or("default"))),
         (None, None) => None,
     };
-    let (options, group) = (&arguments.cluster_options, arguments.group.as_deref());
+
     let (target, lease) = if let Some(lease) = name {
         (group_target::connect(options, process_env).await?, lease)
-    } else if let Some(workload) = &arguments.workload {
+    } else if let Some(workload) = &flags.workload {
         let target = group_target::connect(options, process_env).await?;
         let found = target.group_of(workload, group).await;
         let found = found.map_err(|error| target.name_server(error.into()))?;

@@ -163,7 +163,7 @@ impl SharedFlags {
 }
 
 /// The flags that select a cluster, as in kubectl.
-#[derive(Args)]
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub(super) struct ClusterFlags {
     /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "NAME")]

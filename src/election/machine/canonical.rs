@@ -135,6 +135,7 @@ impl LeaderElector {
         (own && self.observed.is_usurped).hash(state);
         let candidate = &self.candidate;
         (candidate.rendered, candidate.leaving, candidate.failures).hash(state);
+        candidate.is_stopping.hash(state);
         let health = &self.health;
         let failing = health.failing_since.map(|since| canonical.time(since));
         let was_last = health
@@ -157,7 +158,7 @@ impl LeaderElector {
                 if let Some(demotion) = &held.demotion {
                     let kill_at = demotion.kill_at.map(|at| canonical.future(at));
                     (canonical.term(demotion.term), demotion.reason, kill_at).hash(state);
-                    (demotion.killed, demotion.lost).hash(state);
+                    (demotion.killed, demotion.lost, demotion.is_planned).hash(state);
                 }
             }
         }

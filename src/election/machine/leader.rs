@@ -137,7 +137,7 @@ impl LeaderElector {
         if reason == LeadershipEndReason::Unhealthy {
             self.health.record_step_down(term);
         }
-        held.step_down(reason, now.boot, &self.times);
+        held.step_down(reason, self.candidate.health, now.boot, &self.times);
         outputs.push(Output::Notify(Notice::Demoting { term, reason }));
     }
 
@@ -160,6 +160,13 @@ impl LeaderElector {
         let Some(demotion) = &mut held.demotion else {
             return;
         };
+        let is_held = !demotion.lost;
+        #[cfg(test)]
+        let is_held = is_held || self.flaw == Some(crate::tests::Flaw::AwaitsStopAfterDeadline);
+        // No other member can become the leader while the Lease is renewed, so a planned stop can use its own timeout.
+        if is_held && demotion.is_planned && self.candidate.is_stopping {
+            demotion.kill_at = Some(now.boot + self.times.demotion_timeout);
+        }
         // A confirmation from an earlier era refers to a different term.
         let is_same_era = self.candidate.era == self.observed.era;
         if is_same_era && self.candidate.demoted >= demotion.term {

@@ -89,6 +89,7 @@ const NONE: Faults = Faults {
     lags: 0,
     stuck_promotions: 0,
     hangs: 0,
+    planned_stops: 0,
 };
 
 fn checker(bounds: Bounds) -> CheckerBuilder<ElectionModel> {
@@ -300,6 +301,19 @@ fn unhealthy_follower_with_data_replaces_hung_leader() {
     assert_caught("a leader in time", bounds(HANG));
 }
 
+/// One lost message is enough for the leader to miss its renew deadline.
+const LOSS_DURING_STOP: Faults = Faults {
+    planned_stops: 1,
+    losses: 1,
+    ..NONE
+};
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test"]
+fn single_leader_if_renewals_fail_during_planned_stop() {
+    assert_holds(bounds(LOSS_DURING_STOP));
+}
+
 /// Defines a soak test for each row of candidate count and faults. Each test takes minutes and reports its result
 /// separately.
 macro_rules! soak_tests {
@@ -491,6 +505,18 @@ fn accepting_stale_list_loses_leadership() {
         Bounds {
             flaw: Some(Flaw::AcceptsStaleList),
             ..bounds(Faults { gaps: 1, ..NONE })
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test"]
+fn awaiting_stop_after_deadline_causes_two_leaders() {
+    assert_caught(
+        "one leader",
+        Bounds {
+            flaw: Some(Flaw::AwaitsStopAfterDeadline),
+            ..bounds(LOSS_DURING_STOP)
         },
     );
 }

@@ -78,7 +78,8 @@ proptest! {
                 stalls: 4,
                 lags: 8,
                 stuck_promotions,
- hangs: 0,
+                hangs: 0,
+                planned_stops: 2,
             },
             flaw: None,
         });

@@ -22,7 +22,7 @@ impl Lifecycle {
                 timeout.max(drain.probe_delay + drain.linger)
             }
         });
-        if timeout.is_zero() {
+        if timeout.is_zero() && self.is_stop_due() {
             return self.finish_drain(now, commands);
         }
         self.state = RunState::Draining {
@@ -49,11 +49,12 @@ impl Lifecycle {
     }
 
     /// Runs `pre-stop`. Sends the stop signal instead if the hook does not exist, has timed out or would delay a
-    /// demotion.
+    /// demotion. Keeps the program running after an early drain whose edit was reverted or rejected.
     pub(super) fn finish_drain(&mut self, now: Now, commands: &mut Vec<Command>) {
         let job = Hook::PreStop;
         let timeout = self.time_before_signal(now);
         match self.jobs.get(&job) {
+            _ if !self.is_stop_due() => return self.cancel_restart(commands),
             _ if self.is_urgent => {}
             Some(hook) if !hook.abandoned => {
                 let notice = Notice::TimedOut(job);
@@ -86,17 +87,11 @@ impl Lifecycle {
         let RunState::Draining { until, seen: false } = self.state else {
             return;
         };
-        let linger = self
-            .policy
-            .drain
-            .map(|drain| drain.linger)
-            .unwrap_or_default();
+        let linger = match self.policy.drain {
+            Some(drain) if drained != Drained::InNoService => drain.linger,
+            _ => Duration::ZERO,
+        };
         commands.push(Command::Notify(Notice::Drained(drained)));
-        if drained == Drained::InNoService || linger.is_zero() {
-            self.state = RunState::Draining { until, seen: true };
-            self.finish_drain(now, commands);
-            return;
-        }
         self.state = RunState::Draining {
             until: until.min(now.mono + linger),
             seen: true,

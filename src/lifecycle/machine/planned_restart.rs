@@ -1,6 +1,9 @@
 //! Holds a restart that applies a change until the caller permits it.
 //!
 //! A revert cancels a restart that is waiting. After the drain has begun, only the deletion of this Pod cancels it.
+//!
+//! An *early drain* precedes the write of the edit that needs the restart, so the program can reload its binds for as
+//! long as it serves requests. If that edit does not arrive, the program keeps running.
 
 use std::time::Duration;
 
@@ -19,7 +22,28 @@ impl Lifecycle {
 
     /// Returns whether a restart has its permit, and the next process has not started yet.
     pub fn is_restart_permitted(&self) -> bool {
-        matches!(self.restart_due, Some((Some(_), _)))
+        matches!(self.restart_due, Some((Some(_), _))) || self.drains_for_restart()
+    }
+
+    /// Returns whether a permit would begin an early drain.
+    pub fn may_drain_early(&self) -> bool {
+        self.state == RunState::Running
+            && self.restart_due.is_none()
+            && !self.is_terminating()
+            && !self.policy.settings.binds.is_empty()
+    }
+
+    /// Returns when the edit is due, during an early drain.
+    pub fn early_drain_end(&self) -> Option<Duration> {
+        match self.state {
+            RunState::Draining { until, .. } if !self.is_stop_due() => Some(until),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a shutdown or the files on disk require the program to stop.
+    pub(super) fn is_stop_due(&self) -> bool {
+        self.is_stopping() || self.restart_due.is_some()
     }
 
     /// Returns whether these files and this environment would make the running program restart. See
@@ -36,7 +60,7 @@ impl Lifecycle {
             environment,
             self.method_for(files, prefers_restart),
         );
-        self.state == RunState::Running && matches!(action, crate::action::Action::Restart(_))
+        self.may_reload() && matches!(action, crate::action::Action::Restart(_))
     }
 
     pub(super) fn schedule_restart(
@@ -49,7 +73,8 @@ impl Lifecycle {
         }
         let permit = self.restart_due.and_then(|(permit, _)| permit);
         let urgent = self.is_urgent.then_some(RestartPermit::Immediate);
-        self.restart_due = Some((urgent.or(permit), reason));
+        let early = self.early_drain_end().map(|_| RestartPermit::AfterDrain);
+        self.restart_due = Some((urgent.or(permit).or(early), reason));
     }
 
     pub(super) fn permit_restart(&mut self, permit: RestartPermit) {

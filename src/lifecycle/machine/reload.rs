@@ -32,11 +32,12 @@ const SIGNAL_HOLD_WITHOUT_CHECK: Duration = Duration::from_secs(5);
 pub(super) const SIGNAL_BURST: Duration = Duration::from_secs(5);
 
 impl Lifecycle {
-    /// Returns whether a reload may begin. A terminating Pod serves requests until `pre-stop` or the stop signal.
+    /// Returns whether a reload may begin. A draining Pod serves requests until `pre-stop` or the stop signal, but
+    /// must not reload files that are meant for the next process.
     pub fn may_reload(&self) -> bool {
         match self.state {
             RunState::Running => true,
-            RunState::Draining { .. } => self.is_stopping() && !self.runs(Hook::PreStop),
+            RunState::Draining { .. } => self.restart_due.is_none() && !self.runs(Hook::PreStop),
             _ => false,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kubesup_settings::OnHealthFailure;
+use kubesup_settings::{OnHealthFailure, Topology};
 
 use super::super::decision::{DecisionCause, DecisionState};
 use super::super::health::{self, Checked, HealthChecks};
@@ -19,7 +19,7 @@ impl Lifecycle {
         let Some(delivered) = self.delivered.clone() else {
             return;
         };
-        if self.drains_for_restart() || !self.is_up() {
+        if (self.drains_for_restart() && self.restart_due.is_some()) || !self.is_up() {
             return;
         }
         let reaction = self.action_for(&delivered);
@@ -145,14 +145,14 @@ impl Lifecycle {
             return;
         };
         let code = end.code;
-        let result = health::meaning(self.policy.check, (!ended.killed).then_some(code));
-        let shown = checks.record(
-            now.mono,
-            result,
-            self.health,
-            self.policy.check,
-            self.policy.settings.health_check_threshold,
-        );
+        // With a leader, the hook has the setting's short timeout, which a busy program can miss once.
+        let kind = match self.policy.settings.topology {
+            Topology::Leader if ended.killed => CheckKind::Setting,
+            _ => self.policy.check,
+        };
+        let result = health::meaning(kind, (!ended.killed).then_some(code));
+        let threshold = self.policy.settings.health_check_threshold;
+        let shown = checks.record(now.mono, result, self.health, kind, threshold);
         checks.schedule(
             now.mono,
             Checked {
@@ -172,7 +172,7 @@ impl Lifecycle {
         }
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
-        if failures >= self.policy.settings.health_check_threshold
+        if failures >= threshold
             && self.policy.settings.on_health_failure == OnHealthFailure::Restart
             && self.state == RunState::Running
             && !self.is_terminating()

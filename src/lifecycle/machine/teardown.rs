@@ -287,6 +287,7 @@ impl Lifecycle {
             commands.push(Command::Notify(Notice::Stopping {
                 signal,
                 grace: kill_at.saturating_sub(now.mono),
+                is_demotion: self.is_urgent,
             }));
             self.signal(job, signal, commands);
         }

@@ -61,8 +61,9 @@ impl Lifecycle {
     }
 
     fn drained_at(&self) -> Option<Duration> {
+        let may_end = self.is_stop_due() || !self.verification.awaits_edit;
         match self.state {
-            RunState::Draining { until, .. } => Some(until),
+            RunState::Draining { until, .. } if may_end => Some(until),
             _ => None,
         }
     }

@@ -1,4 +1,4 @@
-//! Determines whether binds are satisfied, using Habitat's rules and messages.
+//! Determines whether binds are satisfied, and which values their members export. The messages use Habitat's wording.
 
 #[cfg(test)]
 mod tests;
@@ -50,13 +50,16 @@ pub fn statuses(state: &ClusterState, metadata: &PackageMetadata) -> Vec<Status>
     state.binds.iter().map(status).collect()
 }
 
-/// Returns the satisfied binds. Only these are visible to templates.
-pub fn satisfied<'a>(
+/// Returns the binds that templates can see. As in Habitat, each has a member with the required exports.
+pub fn visible<'a>(
     state: &'a ClusterState,
     metadata: &PackageMetadata,
 ) -> impl Iterator<Item = (&'a String, &'a BoundGroup)> {
     let all = state.binds.iter();
-    all.filter(|(bind, group)| unsatisfied(bind, group, metadata).is_none())
+    all.filter(|(bind, group)| {
+        group.unread.is_none()
+            && missing_exports(bind, group, metadata).is_some_and(|keys| keys.is_empty())
+    })
 }
 
 /// Checks the mapped binds against the declared binds. The errors use Habitat's wording.
@@ -125,6 +128,15 @@ impl Exports<'_> {
         }
     }
 
+    /// Returns the name of the port that is `cfg.port` only because the Service lists it first.
+    pub(crate) fn port_by_order(&self) -> Option<&String> {
+        let mut keys = self.port_names.iter().chain(self.annotation_exports.keys());
+        if keys.any(|key| key == DEFAULT_PORT) {
+            return None;
+        }
+        self.port_names.first()
+    }
+
     /// Returns the member's ports, overridden by the export annotations.
     pub fn of_member(&self, member: &ServiceMember) -> BTreeMap<String, Value> {
         let mut cfg = ports(member, self.port_names);
@@ -159,11 +171,9 @@ fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Op
             group.namespace, group.service
         ));
     }
-    // An unready endpoint satisfies a bind, so that two programs can bind each other.
-    let members = group.members.values().map(AsRef::as_ref);
-    let mut candidates = group.first().into_iter().chain(members);
-    let active = candidates.find(|member| !member.terminating);
-    let Some(reported) = active.or_else(|| group.alive().next()) else {
+    // An empty Service is normal, and must not keep a proxy from serving its other routes.
+    let needs_member = metadata.binds.iter().any(|required| required.name == bind);
+    if (needs_member || group.external_name.is_some()) && group.alive().next().is_none() {
         let hint = match &group.external_name {
             Some(host) => format!(
                 " Service {}/{} is an ExternalName ({host}), which has no EndpointSlices; append :address to \
@@ -171,14 +181,33 @@ fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Op
                 group.namespace, group.service
             ),
             None => format!(
-                " Check that the selector of Service {}/{} matches the Pod labels and that the Pods are running",
+                " The package's BINDS file requires a ready Pod of Service {}/{}; to start without one, move the \
+                 bind to BINDS_OPTIONAL or set binding-mode to relaxed",
                 group.namespace, group.service
             ),
         };
         return Some(format!(
             "The specified service group '{name}' for binding '{bind}' is present in the census, but currently has no active members.{hint}"
         ));
-    };
+    }
+    let missing = missing_exports(bind, group, metadata)?;
+    (!missing.is_empty()).then(|| {
+        format!(
+            "The group '{name}' cannot satisfy the `{bind}` bind because it does not export the following required fields: {missing:?}"
+        )
+    })
+}
+
+/// Returns the required keys that the group does not export, or `None` if it has no active member.
+fn missing_exports<'a>(
+    bind: &str,
+    group: &BoundGroup,
+    metadata: &'a PackageMetadata,
+) -> Option<BTreeSet<&'a String>> {
+    let members = group.members.values().map(AsRef::as_ref);
+    let mut candidates = group.first().into_iter().chain(members);
+    let active = candidates.find(|member| !member.terminating);
+    let reported = active.or_else(|| group.alive().next())?;
     let exported = Exports::of(group).of_member(reported);
     let mut declared = metadata.binds.iter().chain(&metadata.binds_optional);
     let required = declared
@@ -191,17 +220,16 @@ fn unsatisfied(bind: &str, group: &BoundGroup, metadata: &PackageMetadata) -> Op
         // An ambiguous port fails the render, which keeps the files. An unsatisfied bind would remove the members.
         .filter(|export| *export != DEFAULT_PORT || reported.ports.is_empty())
         .collect();
-    (!missing.is_empty()).then(|| {
-        format!(
-            "The group '{name}' cannot satisfy the `{bind}` bind because it does not export the following required fields: {missing:?}"
-        )
-    })
+    Some(missing)
 }
 
 /// Parses the Service's export annotations. Returns the valid values and the errors.
 fn annotation_exports(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<String>) {
     let (mut values, mut problems) = (BTreeMap::new(), Problems::default());
+    let listed = group.members.values().flat_map(|it| it.ports.keys());
+    let ports: BTreeSet<_> = listed.chain(&group.port_names).collect();
     for (key, text) in &group.exports {
+        let replaces_port = key == DEFAULT_PORT || ports.contains(key);
         // Additional lines could define additional keys.
         let parsed = match text.trim() {
             one if one.is_empty() || one.contains('\n') => {
@@ -212,22 +240,23 @@ fn annotation_exports(group: &BoundGroup) -> (BTreeMap<String, Value>, Vec<Strin
                 Err(error) => Err(error.reason),
             },
         };
-        match parsed {
-            Ok(value) if !is_quotable(&value) => problems.extend([format!(
-                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: ignoring a value that is unsafe in a \
-                 double-quoted shell string; remove any control characters and $ ` \" \\",
-                group.namespace, group.service
-            )]),
-            Ok(value) => {
-                values.insert(key.clone(), value);
+        let reason = match parsed {
+            Ok(value) if replaces_port && !matches!(value.as_u64(), Some(1..=65_535)) => {
+                "invalid port: expected a TOML integer from 1 to 65535".to_owned()
             }
-            Err(reason) => problems.extend([format!(
-                "Service {}/{}, annotation {EXPORT_PREFIX}{key}: invalid TOML value: {}; put strings in quotes",
-                group.namespace,
-                group.service,
-                reason.trim()
-            )]),
-        }
+            Ok(value) if is_quotable(&value) => {
+                values.insert(key.clone(), value);
+                continue;
+            }
+            Ok(_) => "ignoring a value that is unsafe in a double-quoted shell string; remove any control \
+                      characters and $ ` \" \\"
+                .to_owned(),
+            Err(reason) => format!("invalid TOML value: {}; put strings in quotes", reason.trim()),
+        };
+        problems.extend([format!(
+            "Service {}/{}, annotation {EXPORT_PREFIX}{key}: {reason}",
+            group.namespace, group.service
+        )]);
     }
     (values, problems.into_lines())
 }

@@ -13,11 +13,10 @@ mod kubernetes;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
 
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{Settings, Topology};
-use kubesup_state::{ClusterState, Names, Progress};
+use kubesup_state::{ClusterState, Names, Progress, by_name};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -211,11 +210,11 @@ pub struct Svc {
 
 impl Svc {
     fn new(input: &Input<'_>) -> Svc {
-        let member = |member: &Arc<kubesup_state::ServiceMember>| Member::new(member, input);
-        let all = || input.state.members.values();
+        let member = |member: &kubesup_state::ServiceMember| Member::new(member, input);
+        let all = || by_name(&input.state.members);
         let leader = leader(input.state)
             .and_then(|id| input.state.members.get(id.as_str()))
-            .map(member);
+            .map(|leader| member(leader));
         let me = me(input);
         let unreachable_leader = me
             .clone()
@@ -272,7 +271,7 @@ pub fn me(input: &Input<'_>) -> Option<Member> {
 }
 
 /// A member of a service group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[expect(
     clippy::struct_excessive_bools,
@@ -312,30 +311,22 @@ impl Member {
         Member {
             member_id: member.member_id.as_ref().to_owned(),
             pkg: ident(metadata),
-            pkg_incarnation: 0,
             package: metadata.ident(),
             service: input.settings.name.clone(),
             group: input.settings.group.clone(),
             org: input.settings.org.clone(),
-            persistent: false,
             leader: is_leader,
             follower: input.settings.topology == Topology::Leader && !is_leader,
-            update_leader: false,
-            update_follower: false,
             election_is_running: input.state.election.progress == Progress::InProgress,
             election_is_no_quorum: input.state.election.progress == Progress::NoQuorum,
             election_is_finished: input.state.election.progress == Progress::Finished,
-            update_election_is_running: false,
-            update_election_is_no_quorum: false,
-            update_election_is_finished: false,
             sys: MemberSys::new(member, input.paths),
             // In the local group, a member is alive unless it is terminating, even if it is not ready. Starting peers
             // must see each other, and this Pod's readiness must not change its own rendered files.
             alive: !member.terminating,
-            suspect: false,
-            confirmed: false,
             departed: member.terminating,
             cfg: exports(member, input),
+            ..Member::default()
         }
     }
 
@@ -374,7 +365,7 @@ fn exports(member: &kubesup_state::ServiceMember, input: &Input<'_>) -> BTreeMap
 }
 
 /// The `sys` tree of a member.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberSys {
     pub ip: String,

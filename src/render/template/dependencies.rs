@@ -62,11 +62,24 @@ pub enum Bound {
     Leaders,
 }
 
-/// Returns the trees and the paths in `cfg` that `templates` can read. They must include every partial.
-pub(super) fn analyze<'a>(templates: impl Iterator<Item = &'a Template>) -> (Reach, Vec<Keys>) {
+/// The values that a set of templates can read.
+#[derive(Debug)]
+pub(super) struct Reads {
+    pub(super) reach: Reach,
+    pub(super) cfg_paths: Vec<Keys>,
+    /// The binds whose `cfg.port` a template names. This omits a member that is passed to a partial or to `lookup`.
+    pub(super) default_ports: BTreeSet<String>,
+}
+
+/// Returns the values that `templates` can read. They must include every partial.
+pub(super) fn analyze<'a>(templates: impl Iterator<Item = &'a Template>) -> Reads {
     let mut collector = Collector::default();
     templates.for_each(|template| collector.body(template, This::Context));
-    (Reach::of(&collector), collector.cfg_paths())
+    Reads {
+        reach: Reach::of(&collector),
+        cfg_paths: collector.cfg_paths(),
+        default_ports: collector.default_ports,
+    }
 }
 
 impl Reach {
@@ -111,6 +124,9 @@ struct Collector {
     reads_all: bool,
     /// Whether `this` or `lookup` can read keys below `paths` without naming them.
     has_unnamed_keys: bool,
+    /// The bind that the current helper or an enclosing block refers to.
+    bind: Option<String>,
+    default_ports: BTreeSet<String>,
 }
 
 impl Collector {
@@ -137,7 +153,9 @@ impl Collector {
 
     fn body(&mut self, template: &Template, this: This) {
         for element in &template.elements {
+            let outer_bind = self.bind.clone();
             self.element(element, this);
+            self.bind = outer_bind;
         }
     }
 
@@ -175,6 +193,7 @@ impl Collector {
         {
             self.paths.insert(vec!["kube".to_owned(), key.clone()]);
         }
+        let outer_bind = self.bind.clone();
         // A name without arguments is a value, unless a helper has that name.
         let has_no_arguments = helper.params.is_empty() && helper.hash.is_empty();
         let value = has_no_arguments.then_some(&helper.name);
@@ -188,6 +207,9 @@ impl Collector {
         }
         if let Some(body) = &helper.template {
             let enters = ENTERING.contains(&name);
+            if !enters {
+                self.bind.clone_from(&outer_bind);
+            }
             self.body(body, if enters { This::BlockArgument } else { this });
         }
         if let Some(body) = &helper.inverse {
@@ -212,15 +234,32 @@ impl Collector {
             self.has_unnamed_keys = true;
             return;
         }
-        let keys = steps.iter().filter_map(|step| match step {
-            PathSeg::Named(key) => Some(key.clone()),
-            _ => None,
-        });
-        let keys: Keys = keys.collect();
+        let keys = keys(steps);
+        match *keys {
+            ["bind", name, ..] => self.bind = Some(name.to_owned()),
+            ["svc", ..] => self.bind = None,
+            _ => {}
+        }
+        let is_relative = this == This::BlockArgument && keys.len() == steps.len();
+        if let [member @ .., "cfg", "port"] = keys.as_slice()
+            && (is_relative || !member.is_empty())
+        {
+            self.default_ports.extend(self.bind.clone());
+        }
         if keys.is_empty() {
             self.reads_all = true;
         } else {
-            self.paths.insert(keys);
+            self.paths
+                .insert(keys.into_iter().map(str::to_owned).collect());
         }
     }
+}
+
+/// Returns the keys of a path, without `../` and `@root`.
+pub(super) fn keys(steps: &[PathSeg]) -> Vec<&str> {
+    let keys = steps.iter().filter_map(|step| match step {
+        PathSeg::Named(key) => Some(key.as_str()),
+        _ => None,
+    });
+    keys.collect()
 }

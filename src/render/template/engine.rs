@@ -91,11 +91,11 @@ impl Registry {
         }
     }
 
-    pub(super) fn insert_checkpoints(&mut self) {
+    pub(super) fn rewrite(&mut self, change: impl Fn(&mut Template)) {
         for name in self.origins.keys() {
             // The engine gives no mutable access to a registered template.
             if let Some(mut template) = self.handlebars.get_template(name).cloned() {
-                checkpoints::insert(&mut template);
+                change(&mut template);
                 self.handlebars.register_template(name, template);
             }
         }

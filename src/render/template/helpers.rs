@@ -140,6 +140,7 @@ const VALUE_HELPERS: &[(&str, Run<Value>)] = &[
     ("sort", lists::sort),
     ("trim", text::trim),
     ("quote", text::quote),
+    ("shellQuote", text::shell_quote),
     ("urlencode", text::urlencode),
     ("joinHostPort", text::join_host_port),
 ];

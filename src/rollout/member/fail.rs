@@ -109,6 +109,7 @@ impl Member {
     pub(super) fn symptom(&self, now: Duration) -> Option<(Cause, &str)> {
         match self.progress()? {
             AttemptProgress::Error(cause, reason) => Some((*cause, reason)),
+            _ if self.cannot_lead() => Some((Cause::Health, "the program failed as the leader")),
             _ if self.readiness_deadline()? <= now => Some((Cause::Health, UNREADY)),
             _ => None,
         }

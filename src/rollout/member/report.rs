@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Member;
+use crate::summary::FAILED_PROMOTIONS;
 use crate::{
     AttemptProgress, Cause, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome,
     Rejection, Role, Row, SecretsId,
@@ -133,6 +134,16 @@ impl Member {
             let has_led = self.row().is_some_and(|row| row.role == Some(Role::Leader));
             self.has_failed_promotion = !has_led && self.written() == self.latest();
         }
+    }
+
+    /// Returns whether this and another member have failed a promotion with the attempted revision. Their programs can
+    /// be healthy again as followers, so no other error may remain.
+    pub(super) fn cannot_lead(&self) -> bool {
+        let rows = self.group().into_iter().flat_map(|it| it.rows.values());
+        let failed = rows.filter(|row| {
+            row.role == Some(Role::FailedLeader) && Some(row.revision) == self.attempted()
+        });
+        self.has_failed_promotion && failed.count() >= FAILED_PROMOTIONS
     }
 
     /// Returns whether another available member is the promoted leader.

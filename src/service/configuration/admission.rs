@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::status::Phase;
-use kubesup_rollout::{Load, SecretProgress};
+use kubesup_rollout::{Load, Rejection, SecretProgress};
+use kubesup_settings::private;
 
 use super::Configuration;
 use super::message::{Facts, Output};
@@ -41,7 +42,7 @@ impl Configuration {
         &self,
         report: Option<&Report>,
         facts: &Facts<'_>,
-    ) -> (Load, Option<LoadError>) {
+    ) -> (Load, Option<Rejection>) {
         let (Some(latest), Some(loaded), Some(attempt), SecretProgress::Settled) = (
             self.revisions.latest(),
             &self.loaded,
@@ -50,22 +51,31 @@ impl Configuration {
         ) else {
             return (Load::Pending, None);
         };
+        let rejected = |reason: &str, is_final| {
+            let reason = private::omit(reason);
+            let rejection = Rejection { reason, is_final };
+            (Load::Rejected(attempt.config_maps.id()), Some(rejection))
+        };
         if let Some(cause) = self.rejection(report) {
             let parts = loaded.revision.changes(latest);
             let secrets = parts.iter().filter(|part| part.is_secret());
-            let secrets = secrets
-                .map(|part| latest.inputs.sources.name(part))
-                .collect();
-            return (
-                Load::Rejected(attempt.config_maps.id()),
-                Some(LoadError {
-                    secrets,
-                    is_leader: facts.leadership.leader_term().is_some(),
-                    cause,
-                }),
-            );
+            let names = secrets.map(|part| latest.inputs.sources.name(part));
+            let error = LoadError {
+                secrets: names.collect(),
+                is_leader: facts.leadership.leader_term().is_some(),
+                cause,
+            };
+            return rejected(&error.to_string(), !error.secrets.is_empty());
         }
-        let load = if loaded.revision.secrets != latest.secrets {
+        if let Some(reason) = self.startup.blocking_bind(self.settings()) {
+            return rejected(&format!("a new Pod cannot start: {reason}"), false);
+        }
+        // The row's outcome already shows the restart for an edit.
+        let restarts_for_state = facts.program.wants_restart()
+            && self
+                .written()
+                .is_some_and(|it| it.has_same_content(&loaded.revision));
+        let load = if loaded.revision.secrets != latest.secrets || restarts_for_state {
             Load::Pending
         } else if self.passed.secrets == Some(latest.secrets) {
             Load::Loaded

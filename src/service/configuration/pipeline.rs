@@ -15,7 +15,7 @@ use super::message::{Conclusion, Facts, Output, RestartTurn};
 use super::revisions::{Candidate, Revision};
 use super::start_gate::{LeaderWait, StartGate};
 use super::startup::{EX_CONFIG, FirstCheck};
-use super::updater::{self, DiskUpdate};
+use super::updater::{self, Binds, DiskUpdate};
 use super::{Configuration, Demotion};
 use crate::error::{DiskError, UpdateError};
 use crate::request::{Purpose, RenderRequest, RenderResult};
@@ -27,10 +27,12 @@ impl Configuration {
         let Some(update) = self.updater.cancel(now, &mut self.outputs) else {
             return;
         };
+        if update.candidate.is_some() || update.is_partial {
+            self.updater.record_unwritten(&update, None, None);
+        }
         let Some(candidate) = update.candidate.clone() else {
             return self.updater.invalidate();
         };
-        self.updater.record_unwritten(&update, None, None);
         self.revisions
             .record_unwritten(candidate, &update.revision, None, Some(now));
     }
@@ -42,16 +44,45 @@ impl Configuration {
         }
     }
 
-    /// Starts an update for this revision and this cluster state.
+    /// Starts an update that has no candidate, or returns the time until which it must wait.
+    pub(super) fn refresh(
+        &mut self,
+        purpose: Purpose,
+        revision: Revision,
+        state: &Arc<ClusterState>,
+        binds: Option<Binds>,
+        facts: &Facts<'_>,
+    ) -> Option<Duration> {
+        // The `check` setting would put a rejected bind where the program is reading the last partial update.
+        let may_fail_in_place = self.settings().check.is_some()
+            && matches!(self.updater.error(), Some(UpdateError::Check(_)))
+            && self.updater.older_binds(state) != binds.as_ref();
+        let until = match self.settings().reconfigure_confirm {
+            Some(_) => facts.program.may_confirm_until(),
+            None => facts.program.reads_files_until(),
+        };
+        if may_fail_in_place && until > Some(facts.now()) {
+            return until;
+        }
+        self.render(purpose, None, revision, state, binds, facts.now());
+        None
+    }
+
+    /// Starts an update for this revision and this cluster state. With `binds`, the update is partial.
     pub(super) fn render(
         &mut self,
         purpose: Purpose,
         candidate: Option<Candidate>,
         revision: Revision,
         state: &Arc<ClusterState>,
+        binds: Option<Binds>,
         now: Duration,
     ) {
         let mut cluster_state = Arc::clone(state);
+        let is_partial = binds.is_some();
+        if let Some(binds) = binds {
+            Arc::make_mut(&mut cluster_state).binds = binds;
+        }
         if !Arc::ptr_eq(&state.inputs, &revision.inputs) {
             Arc::make_mut(&mut cluster_state).inputs = Arc::clone(&revision.inputs);
         }
@@ -73,6 +104,7 @@ impl Configuration {
             info: self.info(&revision),
             revision,
             cluster_state,
+            is_partial,
             reads_leaders: None,
             reads_replicas: None,
             is_checked: false,
@@ -92,7 +124,7 @@ impl Configuration {
         Arc::make_mut(&mut state).election = facts.leadership.election(facts.clocks);
         self.demotion = Demotion::Rendering;
         let purpose = Purpose::Demotion(term);
-        self.render(purpose, None, written.revision, &state, facts.now());
+        self.render(purpose, None, written.revision, &state, None, facts.now());
     }
 
     /// Renders the changed binds of a terminating Pod. Returns when a failed update is next due.
@@ -113,11 +145,11 @@ impl Configuration {
         let mut state = Arc::clone(&written.cluster_state);
         let revision = loaded.revision.clone();
         Arc::make_mut(&mut state).binds.clone_from(binds);
-        if !self.updater.is_stale(&revision, &state, facts.now()) {
+        let binds = self.updater.partial_binds(&revision, &state);
+        if binds.is_none() && !self.updater.is_stale(&revision, &state, facts.now()) {
             return self.updater.retry_at();
         }
-        self.render(Purpose::Terminating, None, revision, &state, facts.now());
-        None
+        self.refresh(Purpose::Terminating, revision, &state, binds, facts)
     }
 
     /// Checks and writes the rendered files, unless the render failed or binds or missing members block the start.
@@ -139,15 +171,15 @@ impl Configuration {
         let Some(result) = result.config else {
             return self.block(update);
         };
-        let is_task = self.is_task(facts.observed);
-        self.startup.evaluate(
-            &update.cluster_state,
-            &update.revision.base,
-            self.current.settings(),
-            is_task,
-            facts,
-            &mut self.outputs,
-        );
+        if !update.is_partial {
+            self.startup.evaluate(
+                &update.cluster_state,
+                &update.revision.base,
+                self.current.settings(),
+                facts,
+                &mut self.outputs,
+            );
+        }
         if self.startup.blocks_writes() {
             // Publish the configuration without writing files or starting the program. Ignore render errors, because
             // the bind data or some members are missing.
@@ -278,8 +310,8 @@ impl Configuration {
 
     /// Writes an update, unless it is an edit that needs a restart.
     ///
-    /// Such an edit stays off the disk until the restart may begin. In the meantime, the program can still reload the
-    /// cluster state and renewed Secrets.
+    /// Such an edit stays off the disk until the restart may begin, and during an early drain. In the meantime, the
+    /// program can still reload the cluster state and renewed Secrets.
     fn start_write(&mut self, update: DiskUpdate, write: Write, facts: &Facts<'_>) {
         let (files, environment) = (&write.config.tracked, write.config.environment.digest());
         let program = facts.program;
@@ -526,7 +558,28 @@ impl Configuration {
 
     /// Records an update that has an error.
     pub(super) fn reject(&mut self, update: DiskUpdate, error: UpdateError, facts: &Facts<'_>) {
-        self.conclude(&update, None, Some(error.clone()), facts.now());
+        // A rejected bind must not block a Secret. An edit must be valid with the binds that a new Pod would have.
+        if error.is_invalid_input()
+            && update
+                .candidate
+                .as_ref()
+                .is_some_and(|it| !it.has_config_maps())
+            && let Some(binds) = self.updater.older_binds(&update.cluster_state).cloned()
+        {
+            let (state, now) = (&update.cluster_state, facts.now());
+            return self.render(
+                update.purpose,
+                update.candidate,
+                update.revision,
+                state,
+                Some(binds),
+                now,
+            );
+        }
+        // The history already has the error that led to a partial refresh.
+        if update.candidate.is_some() || !update.is_partial {
+            self.conclude(&update, None, Some(error.clone()), facts.now());
+        }
         let backoff = updater::backoff(self.updater.failures(&update));
         let retry_at = error.is_temporary().then(|| facts.now() + backoff);
         self.updater
@@ -574,7 +627,9 @@ impl Configuration {
             on_disk: Arc::clone(written.unwrap_or(&before)),
             before,
             error,
-            keeps_inputs: update.candidate.is_none() && !is_rollback && self.revisions.is_behind(),
+            keeps_inputs: update.candidate.is_none()
+                && !is_rollback
+                && (update.is_partial || self.revisions.is_behind()),
             duration: now.saturating_sub(update.since),
         })));
     }

@@ -44,6 +44,13 @@ pub(crate) struct Candidate {
     pub(crate) checked_for: Duration,
 }
 
+impl Candidate {
+    /// Returns whether the candidate is an edit of the ConfigMaps.
+    pub(crate) fn has_config_maps(&self) -> bool {
+        has_config_maps(&self.parts)
+    }
+}
+
 /// Returns whether the parts include ConfigMaps, or the annotations that name them.
 fn has_config_maps(parts: &Parts) -> bool {
     let is_included = |part: &Part| matches!(part, Part::References | Part::ConfigMap(_));
@@ -411,6 +418,12 @@ impl Revisions {
     /// Returns whether a candidate has never been validated.
     pub(crate) fn has_new_candidate(&self) -> bool {
         self.plan().iter().any(|(_, entry)| entry.is_none())
+    }
+
+    /// Returns whether a candidate is new, blocked or interrupted.
+    pub(crate) fn has_unrejected(&self) -> bool {
+        let mut plan = self.plan().into_iter();
+        plan.any(|(_, entry)| entry.is_none_or(|it| it.error.is_none()))
     }
 
     /// Returns whether the granted revision still has the content that this candidate was rendered with.

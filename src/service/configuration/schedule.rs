@@ -5,7 +5,7 @@ use std::time::Duration;
 use kubesup_state::ClusterState;
 
 use super::revisions::{Candidate, Revision, Revisions};
-use super::updater::{DiskUpdate, DiskUpdater};
+use super::updater::{Binds, DiskUpdate, DiskUpdater};
 use crate::request::Purpose;
 
 /// The next job of an updater that is idle or is waiting for the `check` hook.
@@ -15,20 +15,22 @@ pub(super) enum NextJob {
     InterruptCheck,
     /// Validate and write a candidate, which results in this revision.
     Validate(Candidate, Revision),
-    /// Write the accepted revision with the current cluster state.
-    Refresh(Purpose, Revision),
+    /// Write the accepted revision with the current cluster state. A partial update has other binds.
+    Refresh(Purpose, Revision, Option<Binds>),
     /// No job is due before this time, or before another event.
     Wait(Option<Duration>),
 }
 
 /// Returns the most urgent job.
 ///
-/// A new leader and a rollback go first. Otherwise, a candidate goes first, because it also carries the cluster state.
-/// If it does not reach the disk, the accepted revision follows.
+/// A partial update, a new leader and a rollback go first. A candidate that is expected to reach the disk is next,
+/// because it also carries the cluster state, and frequent endpoint changes would otherwise starve it. A candidate that
+/// was rejected, or that `awaits_restart`, follows the cluster state.
 pub(super) fn next_job(
     revisions: &Revisions,
     updater: &DiskUpdater,
     state: &ClusterState,
+    awaits_restart: bool,
     now: Duration,
 ) -> NextJob {
     let wait = |at: Option<Duration>| {
@@ -42,20 +44,33 @@ pub(super) fn next_job(
         };
     }
     let accepted = revisions.accepted();
+    let purpose = if is_rolling_back(revisions, updater) {
+        Purpose::Rollback
+    } else {
+        Purpose::Change
+    };
+    if let Some(accepted) = accepted
+        && let Some(binds) = updater.partial_binds(accepted, state)
+    {
+        // A rollback skips the check, so it cannot try a bind.
+        let tries_bind = updater.older_binds(state) != Some(&binds);
+        let purpose = if tries_bind { Purpose::Change } else { purpose };
+        return NextJob::Refresh(purpose, accepted.clone(), Some(binds));
+    }
     let outdated = accepted.filter(|accepted| updater.is_stale(accepted, state, now));
     if let Some(accepted) = outdated {
-        if is_rolling_back(revisions, updater) {
-            return NextJob::Refresh(Purpose::Rollback, accepted.clone());
-        }
         let goes_first = match updater.written() {
             Some(written) => {
-                written.cluster_state.election != state.election || updater.refresh_goes_first()
+                written.cluster_state.election != state.election
+                    || updater.refresh_goes_first()
+                    || !revisions.has_unrejected()
+                    || (awaits_restart && !revisions.has_new_candidate())
             }
             // The program starts with a cached revision only if the latest revision is rejected.
             None => !revisions.has_blocked() && !revisions.has_new_candidate(),
         };
-        if goes_first {
-            return NextJob::Refresh(Purpose::Change, accepted.clone());
+        if goes_first || purpose == Purpose::Rollback {
+            return NextJob::Refresh(purpose, accepted.clone(), None);
         }
     }
     if let Some((candidate, revision)) = revisions.candidate(now) {
@@ -63,7 +78,7 @@ pub(super) fn next_job(
     }
     match outdated {
         Some(accepted) if updater.written().is_some() => {
-            NextJob::Refresh(Purpose::Change, accepted.clone())
+            NextJob::Refresh(Purpose::Change, accepted.clone(), None)
         }
         _ => wait(revisions.next_candidate_at(None)),
     }

@@ -14,15 +14,6 @@ pub enum StartGate {
     Open,
 }
 
-/// Whether the binds delay the first start.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BindWait {
-    /// All binds are satisfied, or the binding mode is relaxed.
-    Satisfied,
-    /// The binding mode is strict, and some binds are unsatisfied.
-    Awaited,
-}
-
 /// Whether the election delays the first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaderWait {
@@ -33,18 +24,6 @@ pub enum LeaderWait {
 }
 
 impl StartGate {
-    /// Returns the state after evaluating the binds.
-    #[must_use]
-    pub fn after_binds(self, binds: BindWait) -> StartGate {
-        match (self, binds) {
-            (StartGate::WaitsForState | StartGate::WaitsForBinds, BindWait::Awaited) => {
-                StartGate::WaitsForBinds
-            }
-            (StartGate::WaitsForBinds, BindWait::Satisfied) => StartGate::WaitsForState,
-            (gate, _) => gate,
-        }
-    }
-
     /// Returns the state after writing rendered files.
     #[must_use]
     pub fn after_writing(self, leader: LeaderWait) -> StartGate {
@@ -64,20 +43,6 @@ impl StartGate {
 mod tests {
     use super::StartGate::{Open, WaitsForBinds, WaitsForLeader, WaitsForState};
     use super::*;
-
-    #[test]
-    fn binds_block_only_before_first_write() {
-        for (before, binds, after) in [
-            (WaitsForState, BindWait::Awaited, WaitsForBinds),
-            (WaitsForState, BindWait::Satisfied, WaitsForState),
-            (WaitsForBinds, BindWait::Awaited, WaitsForBinds),
-            (WaitsForBinds, BindWait::Satisfied, WaitsForState),
-            (WaitsForLeader, BindWait::Awaited, WaitsForLeader),
-            (Open, BindWait::Awaited, Open),
-        ] {
-            assert_eq!(before.after_binds(binds), after, "{before:?}, {binds:?}");
-        }
-    }
 
     #[test]
     fn missing_leader_blocks_only_first_start() {

@@ -1,17 +1,15 @@
 //! Handles the rules that apply only before the first start: binds, `min-members`, the leader and the first check.
 
-use std::time::Duration;
-
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus};
 use kubesup_lifecycle::Lifecycle;
 use kubesup_render::package::{BasePackage, binds};
 use kubesup_settings::{BindingMode, Hook, Settings};
 use kubesup_state::ClusterState;
 
-use super::binds::BindTracker;
+use super::binds::status_changes;
 use super::message::{Facts, Output};
 use super::min_members;
-use super::start_gate::{BindWait, LeaderWait, StartGate};
+use super::start_gate::{LeaderWait, StartGate};
 use crate::{LogRecord, Write};
 
 /// The exit status for usage errors, from `sysexits.h`.
@@ -36,7 +34,7 @@ pub(super) enum FirstCheck {
 #[derive(Debug, Default)]
 pub(super) struct Startup {
     gate: StartGate,
-    binds: BindTracker,
+    binds: Vec<binds::Status>,
     /// Why `min-members` delays the first start.
     missing_members: Option<String>,
     first_check: FirstCheck,
@@ -50,7 +48,15 @@ impl Startup {
     }
 
     pub(super) fn binds(&self) -> &[binds::Status] {
-        self.binds.statuses()
+        &self.binds
+    }
+
+    /// Returns why a bind blocks the first start, or would block that of a new Pod.
+    pub(super) fn blocking_bind(&self, settings: &Settings) -> Option<&String> {
+        match settings.binding_mode {
+            BindingMode::Strict => self.binds.iter().find_map(|it| it.unsatisfied.as_ref()),
+            BindingMode::Relaxed => None,
+        }
     }
 
     pub(super) fn missing_members(&self) -> Option<&String> {
@@ -95,7 +101,6 @@ impl Startup {
         state: &ClusterState,
         base: &BasePackage,
         settings: &Settings,
-        is_task: bool,
         facts: &Facts<'_>,
         outputs: &mut Vec<Output>,
     ) {
@@ -107,41 +112,18 @@ impl Startup {
             None
         };
         let Ok(base) = base else { return };
-        let is_strict = settings.binding_mode == BindingMode::Strict;
-        let mut statuses = binds::statuses(state, &base.metadata);
-        if is_strict && may_wait {
-            // A task must start before its `start-timeout`.
-            let limit = is_task.then(|| settings.start_timeout / 2);
-            let unready =
-                self.binds
-                    .await_ready_endpoints(state, &mut statuses, limit, facts.now());
-            if self.gate == StartGate::WaitsForBinds {
-                outputs.extend(unready.into_iter().map(Output::Log));
-            }
+        let statuses = binds::statuses(state, &base.metadata);
+        let mut lines = status_changes(&self.binds, &statuses);
+        self.binds = statuses;
+        if may_wait && self.blocking_bind(settings).is_some() {
+            self.gate = StartGate::WaitsForBinds;
+        } else if self.gate == StartGate::WaitsForBinds {
+            self.gate = StartGate::WaitsForState;
         }
-        let is_unsatisfied = statuses.iter().any(|status| status.unsatisfied.is_some());
-        self.gate = self.gate.after_binds(if is_unsatisfied && is_strict {
-            BindWait::Awaited
-        } else {
-            BindWait::Satisfied
-        });
-        let mut lines = self.binds.update(statuses);
         if self.gate == StartGate::WaitsForBinds && !lines.is_empty() {
             lines.push(LogRecord::info("Waiting for service binds..."));
         }
         outputs.extend(lines.into_iter().map(Output::Log));
-    }
-
-    /// Returns when the wait for ready endpoints times out.
-    pub(super) fn ready_wait_deadline(&self) -> Option<Duration> {
-        if self.gate != StartGate::WaitsForBinds {
-            return None;
-        }
-        self.binds.ready_wait_deadline()
-    }
-
-    pub(super) fn end_ready_wait(&mut self) {
-        self.binds.end_ready_wait();
     }
 
     /// Records that files are on disk.

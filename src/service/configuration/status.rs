@@ -18,7 +18,7 @@ use super::start_gate::StartGate;
 use super::updater::DiskUpdate;
 use super::verifier::{ProgramState, Report, STARTUP_TIMEOUT};
 use super::{Configuration, Demotion, schedule};
-use crate::error::{RevisionError, UpdateError};
+use crate::error::{RejectedBind, RevisionError, UpdateError};
 use crate::request::Purpose;
 use crate::snapshot::{CurrentConfig, RevisionInfo, TrackedRevisions};
 
@@ -182,6 +182,11 @@ impl Configuration {
         self.revisions.errors().chain(self.updater.error())
     }
 
+    /// Returns the binds that keep their previous data because of those errors.
+    pub(crate) fn rejected_binds(&self) -> &[RejectedBind] {
+        self.updater.rejected_binds()
+    }
+
     /// Returns whether the files on disk, or the files being written, make the program the leader.
     pub(crate) fn has_leader_files(&self) -> bool {
         let mut updates = self
@@ -266,6 +271,7 @@ impl Configuration {
         Verification {
             checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
             can_roll_back,
+            awaits_edit: self.revisions.has_unrejected(),
             is_rolling_back: !is_frozen
                 && (self.revisions.due_rollback().is_some()
                     || schedule::is_rolling_back(&self.revisions, &self.updater)),

@@ -5,6 +5,7 @@
 
 mod check_hook;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,12 +13,12 @@ use kubesup_lifecycle::{Event, Files};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::renderer::RenderedConfig;
 use kubesup_settings::backoff::exponential;
-use kubesup_state::{ClusterState, Leader};
+use kubesup_state::{BoundGroup, ClusterState, Leader};
 
 use super::message::Output;
 use super::revisions::{Candidate, Revision};
 use crate::Write;
-use crate::error::{DiskError, UpdateError};
+use crate::error::{DiskError, RejectedBind, UpdateError};
 use crate::request::{Purpose, RenderRequest};
 use crate::snapshot::RevisionInfo;
 
@@ -47,6 +48,9 @@ const MIN_CHECK_SLICE: Duration = Duration::from_secs(1);
 /// The normal duration is still unknown, and an interruption can start the program with a cached revision.
 const FIRST_CHECK_SLICE: Duration = Duration::from_secs(5);
 
+/// The data of each bind, by name.
+pub(crate) type Binds = BTreeMap<String, BoundGroup>;
+
 /// One attempt to bring a revision and a cluster state to the disk.
 #[derive(Debug, Clone)]
 pub(crate) struct DiskUpdate {
@@ -57,6 +61,8 @@ pub(crate) struct DiskUpdate {
     pub(crate) info: RevisionInfo,
     /// The cluster state, with the inputs of the revision.
     pub(crate) cluster_state: Arc<ClusterState>,
+    /// Whether a bind keeps the data that is on disk, because an update with all the latest binds was rejected.
+    pub(crate) is_partial: bool,
     /// Whether the templates read the leaders of bound groups, if known.
     pub(crate) reads_leaders: Option<bool>,
     /// Whether the package needs the replica count, once rendered.
@@ -121,6 +127,10 @@ struct UnwrittenRefresh {
     error: Option<UpdateError>,
     retry_at: Option<Duration>,
     failures: u32,
+    /// The partial updates that have not reached the disk either.
+    partial: Vec<DiskUpdate>,
+    /// The result of the last finished series of partial updates. It stays during the next series.
+    rejected_binds: Vec<RejectedBind>,
 }
 
 /// The state of the render, check and write pipeline.
@@ -220,6 +230,66 @@ impl DiskUpdater {
             }
     }
 
+    /// Returns the binds on disk, if they differ from those in this cluster state.
+    pub(crate) fn older_binds(&self, state: &ClusterState) -> Option<&Binds> {
+        Some(&self.written()?.cluster_state.binds).filter(|binds| **binds != state.binds)
+    }
+
+    /// Returns the binds for the next partial update, so that one rejected bind blocks no other change.
+    ///
+    /// The binds on disk come first, if anything else has changed. Then each bind of the rejected update is tried
+    /// separately.
+    pub(crate) fn partial_binds(&self, revision: &Revision, state: &ClusterState) -> Option<Binds> {
+        let rejected = self.unwritten.as_ref().filter(|it| it.error.is_some())?;
+        let on_disk = self.older_binds(state)?;
+        let tried = || {
+            rejected
+                .partial
+                .iter()
+                .chain([&rejected.update])
+                .chain(self.written())
+        };
+        let mut rest = state.clone();
+        rest.binds.clone_from(on_disk);
+        if !tried().any(|it| it.is_same(revision, &rest)) {
+            return Some(rest.binds);
+        }
+        for (name, group) in &rejected.update.cluster_state.binds {
+            let mut binds = on_disk.clone();
+            binds.insert(name.clone(), group.clone());
+            if !tried().any(|it| it.cluster_state.binds == binds) {
+                return Some(binds);
+            }
+        }
+        None
+    }
+
+    /// Returns the binds that a template or the check rejects.
+    pub(crate) fn rejected_binds(&self) -> &[RejectedBind] {
+        self.unwritten.as_ref().map_or(&[], |it| &it.rejected_binds)
+    }
+
+    /// Records the binds that are still not on disk, once no partial update remains.
+    pub(crate) fn record_rejected_binds(&mut self) {
+        if let (Work::Idle, Some(on_disk), Some(rejected)) =
+            (&self.work, &self.on_disk, &mut self.unwritten)
+            && rejected
+                .error
+                .as_ref()
+                .is_some_and(UpdateError::is_invalid_input)
+        {
+            let written = &on_disk.update.cluster_state.binds;
+            let binds = rejected.update.cluster_state.binds.iter();
+            rejected.rejected_binds = binds
+                .filter(|(name, group)| written.get(*name) != Some(group))
+                .map(|(name, group)| RejectedBind {
+                    name: name.clone(),
+                    service: group.service.clone(),
+                })
+                .collect();
+        }
+    }
+
     /// Returns whether the last attempt to write this revision has ended, whether or not it succeeded.
     pub(crate) fn has_result_for(&self, revision: &Revision) -> bool {
         let unwritten = self.unwritten.as_ref().map(|unwritten| &unwritten.update);
@@ -253,7 +323,7 @@ impl DiskUpdater {
         outputs: &mut Vec<Output>,
     ) {
         outputs.push(Output::Render(Box::new(request)));
-        if update.candidate.is_none() {
+        if update.candidate.is_none() && !update.is_partial {
             self.is_invalidated = false;
         }
         self.work = Work::Rendering(Some(update));
@@ -423,8 +493,10 @@ impl DiskUpdater {
     /// Records that an update's files are on disk.
     pub(crate) fn record_written(&mut self, update: DiskUpdate, files: Arc<Files>, wall: u64) {
         let update = update.with_since(self.written(), wall);
+        if !update.is_partial {
+            self.unwritten = None;
+        }
         self.on_disk = Some(OnDisk { update, files });
-        self.unwritten = None;
         self.refresh_goes_first = false;
     }
 
@@ -436,8 +508,18 @@ impl DiskUpdater {
         retry_at: Option<Duration>,
     ) {
         self.refresh_goes_first = update.candidate.is_some();
-        if update.candidate.is_none() {
+        if update.candidate.is_some() {
+            return;
+        }
+        if update.is_partial
+            && let Some(rejected) = &mut self.unwritten
+        {
+            rejected.partial.push(update.clone());
+            rejected.retry_at = rejected.retry_at.or(retry_at);
+        } else {
             self.unwritten = Some(UnwrittenRefresh {
+                partial: Vec::new(),
+                rejected_binds: self.rejected_binds().to_vec(),
                 failures: self.failures(update) + u32::from(error.is_some()),
                 update: update.clone(),
                 error: error.or(self.error()).cloned(),

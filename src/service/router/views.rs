@@ -72,6 +72,12 @@ impl Service {
                 lines.push(line);
             }
         }
+        lines.extend(
+            self.configuration
+                .rejected_binds()
+                .iter()
+                .map(ToString::to_string),
+        );
         lines
     }
 

@@ -51,6 +51,7 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         has_cache: !has_package || rng.u8(..4) != 0,
         needs: Needs::Nothing,
         has_leader: false,
+        has_binds: false,
         probe: secs(rng.choice([1, 1, 5]).unwrap()),
         latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
     }
@@ -102,6 +103,31 @@ fn weaken_evidence(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
         }
     }
     setup
+}
+
+/// Gives binds to a third of the programs that reload. With `watch`, their reloads would load a Secret out of turn.
+fn add_binds(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
+    // The `check` setting would wait for those reloads, so an edit could follow the start of a rolling update.
+    if setup.has_canary && setup.has_check && !setup.has_package {
+        return setup;
+    }
+    setup.has_binds =
+        setup.reload != Reload::Restart && setup.secret != SecretSource::Watch && rng.u8(..3) == 0;
+    setup
+}
+
+/// Runs for this long, and changes any bound Services up to 12 times.
+fn pause(world: &mut World, mut time: Duration, rng: &mut fastrand::Rng) {
+    for _ in 0..12 {
+        let step = Duration::from_millis(rng.u64(..8_000));
+        if !world.setup.has_binds || time < step {
+            break;
+        }
+        world.advance(step, |_| false);
+        world.replace_backends();
+        time = time.saturating_sub(step);
+    }
+    world.advance(time, |_| false);
 }
 
 fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
@@ -191,7 +217,10 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
 /// Runs the schedule of a seed, which has up to seven changes. Returns the world and the number of changes.
 fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
     let mut rng = fastrand::Rng::with_seed(seed);
-    let mut world = World::warm(weaken_evidence(setup_of(seed, &mut rng), &mut rng));
+    // A separate stream, so that the binds do not affect the choice of the other changes.
+    let mut bind_rng = fastrand::Rng::with_seed(!seed);
+    let setup = weaken_evidence(setup_of(seed, &mut rng), &mut rng);
+    let mut world = World::warm(add_binds(setup, &mut bind_rng));
     if has_timeline {
         world.log.enable();
     }
@@ -203,7 +232,8 @@ fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
         let longest = rng
             .choice([2_000, 10_000, 25_000, 50_000, 200_000])
             .unwrap();
-        world.advance(Duration::from_millis(rng.u64(..longest)), |_| false);
+        let time = Duration::from_millis(rng.u64(..longest));
+        pause(&mut world, time, &mut bind_rng);
     }
     world.finish();
     world.check_new_pod();

@@ -1,5 +1,6 @@
 //! Runs fixed schedules with the default timeouts.
 
+mod binds;
 mod charts;
 mod evidence;
 mod faults;

@@ -2,6 +2,7 @@
 //! controller. It checks the guarantees after every event.
 
 mod api;
+mod binds;
 mod change;
 mod container;
 mod controller;
@@ -63,6 +64,8 @@ pub struct Setup {
     pub min_ready_seconds: u64,
     /// Whether `topology` is `leader`. This requires a package.
     pub has_leader: bool,
+    /// Whether a template lists the endpoints of two bound Services.
+    pub has_binds: bool,
     /// Whether `rollout` is `canary`.
     pub has_canary: bool,
     /// The `stability-window`.
@@ -112,6 +115,7 @@ pub const SETUP: Setup = Setup {
     strategy: Strategy::Surge,
     min_ready_seconds: 0,
     has_leader: false,
+    has_binds: false,
     has_canary: true,
     window: secs(30),
     timeout: secs(300),
@@ -179,6 +183,8 @@ pub struct World {
     bad_secrets: Vec<bool>,
     /// The version of the Secret that the kubelets last read.
     mounted_secret: usize,
+    /// The version of the bound Services' endpoints.
+    backends: u8,
     /// The edits with which programs have become unhealthy, and those with which they run out of memory.
     obsolete: BTreeSet<Edit>,
     overloaded: BTreeSet<Edit>,
@@ -223,6 +229,7 @@ impl World {
             has_outage: false,
             bad_secrets: vec![false],
             mounted_secret: 0,
+            backends: 0,
             obsolete: BTreeSet::new(),
             overloaded: BTreeSet::new(),
             published_endpoints: Vec::new(),
@@ -421,6 +428,7 @@ impl World {
     /// Advances the clock to `at`, and performs the task.
     pub fn perform(&mut self, at: Duration, task: Task) {
         self.now = at;
+        self.check_backends();
         if matches!(
             task,
             Task::Start(_)
@@ -538,6 +546,7 @@ impl World {
             let (at, tasks) = self.next_tasks();
             if at > end {
                 self.now = end;
+                self.check_backends();
                 return self.track_programs();
             }
             simultaneous = if at == self.now { simultaneous + 1 } else { 0 };

@@ -1,11 +1,11 @@
-//! Tests the wait for a ready endpoint before the first start, and the status after a change of the endpoints.
+//! Tests the first start with an unready bind, and the status after a change of the endpoints.
 
 use kubesup_state::{Delta, TypedDelta, WatchKey};
 
 use super::*;
 
 /// Sets the only endpoint of the bound Service `pg`.
-fn see_endpoint(simulator: &mut Simulator, ready: bool) {
+pub(super) fn see_endpoint(simulator: &mut Simulator, ready: bool) {
     let slice = json!({
         "metadata": {"name": "pg-1", "labels": {"kubernetes.io/service-name": "pg"}},
         "addressType": "IPv4", "endpoints": [{"addresses": ["10.2.0.1"], "conditions": {"ready": ready}}],
@@ -33,29 +33,11 @@ fn with_unready_bind(mode: &str) -> Simulator {
     simulator
 }
 
-const WARNING: &str = "starting although a bind has no ready endpoint";
-
 #[test]
-fn unready_bind_delays_first_start_for_60s() {
-    let mut simulator = with_unready_bind("strict");
-    simulator.advance(59 * S);
-    assert_eq!(simulator.started, []);
-    simulator.advance(2 * S);
+fn unready_bind_does_not_delay_first_start() {
+    let simulator = with_unready_bind("strict");
     assert_eq!(simulator.started, [Hook::Run]);
-    assert_eq!(simulator.logged(WARNING).len(), 1);
-}
-
-#[test]
-fn ready_endpoint_ends_wait_permanently() {
-    let mut simulator = with_unready_bind("strict");
-    simulator.advance(5 * S);
-    see_endpoint(&mut simulator, true);
-    assert_eq!(simulator.started, [Hook::Run]);
-    see_endpoint(&mut simulator, false);
-    simulator.advance(S);
     assert_eq!(simulator.service.snapshot().binds[0].unsatisfied, None);
-    simulator.advance(70 * S);
-    assert_eq!(simulator.logged(WARNING), Vec::<String>::new());
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn hung_leader_steps_down() {
         (Key::HealthCheckInterval, "2s"),
         (Key::HealthCheckTimeout, "3s"),
     ];
-    for (flags, limit) in [(&fast[..], 21), (&[SETTING], 36), (&[], 221)] {
+    for (flags, limit) in [(&fast[..], 21), (&[SETTING], 36), (&[], 36)] {
         let mut pod = leader(flags);
         pod.outage = Some(Outage::Hangs);
         let seconds = seconds_as_leader(&mut pod);
@@ -50,7 +50,10 @@ fn hung_leader_steps_down() {
 
 #[test]
 fn one_timeout_does_not_end_leadership() {
-    let mut pod = leader(&[(Key::HealthCheckThreshold, "1")]);
+    let mut pod = leader(&[
+        (Key::HealthCheckThreshold, "1"),
+        (Key::HealthCheckTimeout, "60s"),
+    ]);
     pod.outage = Some(Outage::Hangs);
     while !pod.simulator.killed.contains(&Hook::HealthCheck) {
         pod.tick();

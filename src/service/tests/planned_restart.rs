@@ -6,6 +6,7 @@ use kubesup_lifecycle::status::Phase;
 use kubesup_render::package::{Package, Source};
 use kubesup_state::{Delta, TypedDelta, WatchKey};
 
+use super::binds::see_endpoint;
 use super::*;
 
 const LEADER_TOPOLOGY: [(Key, &str); 2] = [(Key::Topology, "leader"), (Key::RoleLabel, "true")];
@@ -340,4 +341,95 @@ fn waiting_restart_does_not_block_cluster_state() {
     simulator.end(Hook::Reconfigure, 0);
     assert_eq!(wait(&mut simulator), 29);
     assert_eq!(simulator.disk["config/app.conf"], "b leads=false");
+}
+
+/// Starts a member with a bind, and edits both its `run` hook and a file. Returns one second after the edit.
+fn edited_with_bind(mut package: Package, drain_timeout: &str) -> Simulator {
+    let run = source("#!/bin/sh\nexec db {{cfg.greeting}}");
+    package.hooks.insert(Hook::Run, run);
+    let template = "{{cfg.greeting}} {{#each bind.db.members as |m|}}{{m.alive}}{{/each}}";
+    package.config.insert("app.conf".into(), source(template));
+    let flags = [
+        (Key::Service, "db"),
+        (Key::Bind, "db:pg"),
+        (Key::DrainTimeout, drain_timeout),
+    ];
+    let mut simulator = Simulator::of(package, &flags);
+    simulator.service.drains = DrainMode::Yes;
+    simulator.see_pod(json!({}));
+    see_members(&mut simulator, &["x"]);
+    see_endpoint(&mut simulator, true);
+    simulator.see_config("a");
+    simulator.advance(40 * S);
+    simulator.see_config("b");
+    simulator.advance(S);
+    simulator
+}
+
+#[test]
+fn draining_program_reloads_binds_without_edit() {
+    let mut simulator = edited_with_bind(simulator::package(), "10s");
+    see_endpoint(&mut simulator, false);
+    simulator.advance(S);
+    assert_eq!(phase(&simulator), Phase::Draining);
+    assert_eq!(simulator.started, [Hook::Run, Hook::Reconfigure]);
+    assert_eq!(simulator.disk["config/app.conf"], "a false");
+    simulator.end(Hook::Reconfigure, 0);
+    simulator.advance(9 * S);
+    assert_eq!(simulator.signalled, [(Hook::Run, 15)]);
+    assert_eq!(simulator.disk["config/app.conf"], "b false");
+    simulator.end(Hook::Run, 143);
+    simulator.advance(100 * S);
+    assert_eq!(phase(&simulator), Phase::Running);
+    assert_eq!(simulator.actions.last(), Some(&"restart"));
+}
+
+#[test]
+fn early_drain_without_time_still_writes_edit() {
+    let simulator = edited_with_bind(simulator::package(), "0s");
+    assert_eq!(phase(&simulator), Phase::Stopping);
+    assert_eq!(simulator.disk["config/app.conf"], "b true");
+}
+
+#[test]
+fn early_drain_keeps_program_if_edit_is_not_written() {
+    for is_reverted in [true, false] {
+        let mut simulator = edited_with_bind(simulator::package(), "10s");
+        if is_reverted {
+            simulator.see_config("a");
+        } else {
+            simulator.fails_writes = true;
+        }
+        simulator.advance(10 * S);
+        assert_eq!(phase(&simulator), Phase::Running);
+        assert_eq!(simulator.signalled, []);
+    }
+}
+
+#[test]
+fn edit_survives_crash_during_early_drain() {
+    let mut simulator = edited_with_bind(simulator::package(), "10s");
+    simulator.end(Hook::Run, 1);
+    simulator.advance(60 * S);
+    assert_eq!(simulator.disk["config/app.conf"], "b true");
+}
+
+#[test]
+fn deletion_after_write_reloads_binds_without_edit() {
+    let mut package = simulator::package();
+    package.hooks.insert(Hook::PreStop, source("#!/bin/sh\n"));
+    let mut simulator = edited_with_bind(package, "0s");
+    assert_eq!(simulator.disk["config/app.conf"], "b true");
+    simulator.see_pods(&[json!({
+        "metadata": {
+            "name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": {"kubesup.dev/config": "c"},
+            "deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30,
+        },
+        "spec": {"containers": [{"name": "db"}]},
+        "status": {"podIP": "10.0.0.1"},
+    })]);
+    see_endpoint(&mut simulator, false);
+    simulator.advance(S);
+    assert_eq!(simulator.disk["config/app.conf"], "a false");
+    assert_eq!(simulator.started.last(), Some(&Hook::Reconfigure));
 }

@@ -181,15 +181,16 @@ impl Reader<'_> {
         value.unwrap_or_default()
     }
 
-    /// Reads a duration whose default, in seconds, depends on the kind of health check. The hook has Habitat's timing,
-    /// and the setting detects a hang about as quickly as a default probe.
-    pub(super) fn health_check_time(&mut self, key: Key, hook: u64, setting: u64) -> Duration {
+    /// Reads a duration whose default, in seconds, depends on the health check. A standalone hook has Habitat's timing.
+    /// Any other check detects a hang about as quickly as a default probe, because requests or a failover wait for it.
+    pub(super) fn health_check_time(&mut self, key: Key, slow: u64, quick: u64) -> Duration {
+        let has_leader = self.text(Key::Topology) == Some("leader");
         if self.text(key).is_some() {
             self.positive(key)
-        } else if self.text(Key::HealthCheck).is_some() {
-            Duration::from_secs(setting)
+        } else if has_leader || self.text(Key::HealthCheck).is_some() {
+            Duration::from_secs(quick)
         } else {
-            Duration::from_secs(hook)
+            Duration::from_secs(slow)
         }
     }
 

@@ -168,10 +168,28 @@ fn peer_service_must_select_pod() {
         selecting("statefulset.kubernetes.io/pod-name: demo-0"),
         [""; 0]
     );
-    assert_eq!(
-        selecting("app.kubernetes.io/name: other"),
-        ["service-selector: all.yaml, Service default/demo, selector"]
-    );
+    for selector in ["app.kubernetes.io/name: other", "kubesup.dev/role: leader"] {
+        assert_eq!(
+            selecting(selector),
+            ["service-selector: all.yaml, Service default/demo, selector"]
+        );
+    }
+}
+
+#[test]
+fn leader_needs_check_that_detects_hang() {
+    let leader = |check: &str| workload(1, &format!("kubesup.dev/topology: leader, {check}"));
+    let setting = |check: &str| leader(&format!("kubesup.dev/health-check: '{check}'"));
+    for manifests in [leader(""), setting("tcp://:80"), setting("udp://:53")] {
+        assert_findings(
+            &manifests,
+            &[("leader-health-check", "kubesup.dev/topology")],
+        );
+    }
+    let hook = leader("kubesup.dev/hooks: hooks") + &hooks(&["health-check"]);
+    for manifests in [hook, setting("http://:80/"), setting("exec:ping")] {
+        assert_findings(&manifests, &[]);
+    }
 }
 
 #[test]

@@ -50,10 +50,6 @@ fn wait_early_reload(kubesup: &Kubesup) {
     );
 }
 
-fn wait_logged(kubesup: &Kubesup, text: &str) {
-    wait_until(text, || kubesup.log(), |log| log.contains(text));
-}
-
 /// Starts a ready member whose program loads the ConfigMap `values`. The key `argument` needs a restart.
 fn start_member() -> (Namespace<'static>, TestDir, Kubesup) {
     let (namespace, package) = setup();

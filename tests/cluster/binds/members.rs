@@ -109,6 +109,10 @@ fn port_follows_order_of_service() {
     put_service(&namespace, json!({"ports": ports(&[("sql", 80), METRICS])}));
     put_slice(&namespace, "pg-1", &[METRICS, SQL], &[ready(1)]);
     wait_file(&kubesup, CONFIG, "10.2.0.1:5432;");
+    wait_logged(
+        &kubesup,
+        "bind db: cfg.port is the Service's first port, currently sql",
+    );
     put_slice(&namespace, "pg-exporter", &[METRICS], &[ready(3)]);
     put_slice(&namespace, "pg-job", &[], &[ready(2)]);
     put_slice(&namespace, "pg-1", &[SQL, ("port", 6432)], &[ready(1)]);
@@ -232,4 +236,57 @@ fn external_name_without_port_is_reported() {
     );
     let kubesup = namespace.kubesup().package(package.path()).start();
     kubesup.wait_readyz("/pg from its ports (none)");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn export_cannot_replace_port_with_command() {
+    let (namespace, _package, kubesup) = start(
+        "db:pg",
+        "{{bind.db.first.cfg.port}} {{bind.db.first.cfg.user}}",
+    );
+    service(
+        &namespace,
+        json!({"kubesup.dev/export.port": "'5432; id'", "kubesup.dev/export.user": "'app'"}),
+    );
+    put_slice(&namespace, "pg-1", &[SQL], &[ready(1)]);
+    wait_file(&kubesup, CONFIG, "5432 app");
+    kubesup.wait_readyz("kubesup.dev/export.port: invalid port");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn quoted_export_is_one_word_in_hook() {
+    let namespace = namespace(ApiServer::shared(), json!({"kubesup.dev/bind": "db:pg"}));
+    let value = "a'; echo b & * '";
+    service(
+        &namespace,
+        json!({"kubesup.dev/export.user": format!("\"{value}\"")}),
+    );
+    put_slice(&namespace, "pg-1", &[SQL], &[ready(1)]);
+    let package = package();
+    package.write("hooks/init", "#!/bin/sh\nprintf '[%s]' {{shellQuote bind.db.first.cfg.user}} >{{pkg.svc_var_path}}/words\n");
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    wait_file(&kubesup, "var/words", &format!("[{value}]"));
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn members_are_sorted_by_pod_name() {
+    let template = "{{bind.db.first.member_id}} {{#each bind.db.members}}{{member_id}}{{/each}} \
+        {{#each kube.binds.db}}{{ordinal}},{{/each}} {{svc.first.sys.hostname}} \
+        {{#each svc.members}}{{sys.hostname}},{{/each}} {{#each kube.endpoints}}{{ordinal}},{{/each}}";
+    let (namespace, _package, kubesup) = start("db:pg", template);
+    let pods = [(10, "a"), (2, "b"), (1, "c")].map(|(number, uid)| {
+        let mut pod = ready(number);
+        pod["targetRef"]["uid"] = uid.into();
+        pod
+    });
+    put_slice(&namespace, "pg-1", &[SQL], &pods);
+    put_slice(&namespace, "demo-1", &[SQL], &pods);
+    wait_file(
+        &kubesup,
+        CONFIG,
+        "c cba 1,2,10, demo-0 demo-0,pg-1,pg-2,pg-10, 0,1,2,10,",
+    );
 }

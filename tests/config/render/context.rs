@@ -198,7 +198,7 @@ fn nginx_example_brackets_ipv6_addresses() {
         json!({
             "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
             "metadata": {"name": "web", "labels": {"kubernetes.io/service-name": "web"}},
-            "addressType": "IPv6", "endpoints": [{"addresses": ["fd00:10::5"]}], "ports": [{"port": 8080}],
+            "addressType": "IPv6", "endpoints": [{"addresses": ["fd00:10::5"]}], "ports": [{"name": "http", "port": 8080}],
         }),
     ];
     let (dir, _) = rendered(&objects, &template, &[]);

@@ -7,6 +7,7 @@ to every scenario:
 - No proxy restarts.
 """
 
+import itertools
 import json
 import re
 
@@ -38,12 +39,12 @@ def scale_backend(trial: BindTrial, replicas: int) -> None:
     expect_recovery(trial)
 
 
-def stall_backend(trial: BindTrial) -> Pod:
+def stall_backend(trial: BindTrial, image: str = "nginx:typo") -> Pod:
     """Mistypes the image tag, and returns the Pod that cannot start when it has an address."""
-    trial.kubectl("set", "image", "deployment/web", "web=nginx:typo")
+    trial.kubectl("set", "image", "deployment/web", f"web={image}")
 
     def stalled_pods() -> list[Pod]:
-        return [pod for pod in trial.pods(BACKEND) if pod.address and pod.container_spec["image"] == "nginx:typo"]
+        return [pod for pod in trial.pods(BACKEND) if pod.address and pod.container_spec["image"] == image]
 
     return trial.wait_until("a Pod with the typo has an address", stalled_pods)[0]
 
@@ -94,7 +95,7 @@ def bind_routine_operations(trial: BindTrial) -> None:
 
 @scenario()
 def bind_first_in_stalled_update(trial: BindTrial) -> None:
-    """The templates use only `first`. Members are sorted by UID, and the Pod that cannot start has the lowest."""
+    """The templates use only `first`. Members are sorted by name, and the Pod that cannot start has the lowest."""
 
     def use_first(config: str) -> str:
         loop = r"(?s){{#eachAlive bind.backend.members(.*?){{/eachAlive}}"
@@ -102,26 +103,26 @@ def bind_first_in_stalled_update(trial: BindTrial) -> None:
         return re.sub(loop, r"{{#with bind.backend.first\1{{/with}}", config)
 
     trial.install_backend()
-    # UIDs are random. With a high UID here, each attempt below succeeds with a probability of at least a half.
-    while (working := trial.pods(BACKEND)[0]).uid < "8":
-        trial.evict(working)
-        trial.wait_until("the Pod has a replacement", lambda: trial.pods(BACKEND))
-    trial.wait_for_pods(BACKEND)
+    # A name contains the hash of the Pod template. After a high hash, about half of the attempts below succeed.
+    while (working := trial.pods(BACKEND)[0]).name < "web-7":
+        trial.kubectl("rollout", "restart", "deployment/web")
+        trial.wait_for_pods(BACKEND)
     trial.install_proxies(change_config=use_first)
-    while (stalled := stall_backend(trial)).uid > working.uid:
-        trial.evict(stalled)
+    for attempt in itertools.count():
+        if stall_backend(trial, f"nginx:typo-{attempt}").name < working.name:
+            break
     trial.observe(5)
     trial.expect_ready_backends()
-    trial.kubectl("rollout", "undo", "deployment/web")
+    trial.kubectl("set", "image", "deployment/web", "web=nginx:node")
     update_backend(trial)
 
 
 @scenario(short=True)
 def bind_new_port(trial: BindTrial) -> None:
-    """An EndpointSlice sorts its ports by a hash, which puts this port first."""
+    """Both the Service and its EndpointSlice list the new port first."""
     trial.install_backend()
     trial.install_proxies()
-    patch = [{"op": "add", "path": "/spec/ports/-", "value": {"name": "metrics", "port": 9102}}]
+    patch = [{"op": "add", "path": "/spec/ports/0", "value": {"name": "metrics", "port": 9102}}]
     trial.kubectl("patch", "service/web", "--type=json", f"--patch={json.dumps(patch)}")
     first_ports = ["get", "endpointslices", "--output=jsonpath={.items[*].ports[0].name}"]
     trial.wait_until("the EndpointSlice lists the new port first", lambda: "metrics" in trial.kubectl(*first_ports))
@@ -181,7 +182,7 @@ def bind_proxy_update(trial: BindTrial) -> None:
 
 @scenario()
 def bind_start_in_outage(trial: BindTrial) -> None:
-    """The proxies start after they have waited 60 s for a ready endpoint. The load starts when the backend returns."""
+    """The proxies start without a ready endpoint. The load starts when the backend returns."""
     allow_return_from_outage(trial)
     trial.install_backend()
     working = trial.pods(BACKEND)[0]

@@ -43,7 +43,7 @@ class BindTrial(BaseTrial):
         super().__init__(api, name, directory)
         self.results = {route: Result() for route in Route}
         self._loads: dict[Route, Load] = {}
-        self._main_processes: dict[str, list[Process]] = {}
+        self._main_processes: dict[str, Process | None] = {}
         """The main process of each proxy when the load started, by the UID of its Pod."""
 
     def run(self, steps: Callable[["BindTrial"], None], keep: bool) -> None:
@@ -75,7 +75,7 @@ class BindTrial(BaseTrial):
             for pod in self.pods(proxy):
                 result.container_restarts += pod.restarts
                 if pod.uid in self._main_processes:
-                    result.program_restarts += self._main_processes[pod.uid] != pod.processes(proxy.value)[:1]
+                    result.program_restarts += self._main_processes[pod.uid] != pod.main_process(proxy.value)
 
     def allow_errors(self, proxy: Route, seconds: float, because: str) -> None:
         """Allows more failed requests than the Service's address has, in seconds of a complete outage."""
@@ -158,7 +158,7 @@ class BindTrial(BaseTrial):
                 self.wait_until(f"{route.value} responds", lambda: client.request(address, timeout=2).edit)
             targets[route] = (client, address)
         for proxy in PROXIES:
-            self._main_processes |= {pod.uid: pod.processes(proxy.value)[:1] for pod in self.pods(proxy)}
+            self._main_processes |= {pod.uid: pod.main_process(proxy.value) for pod in self.pods(proxy)}
         for route, target in targets.items():
             self._loads[route] = Load(*target, lambda: [], lambda text, name=route.value: self.log(f"{name}: {text}"))
 

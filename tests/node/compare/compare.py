@@ -26,6 +26,7 @@ import scenarios  # noqa: F401 (the import registers the scenarios)
 from bind_trial import BindTrial, Route
 from load import SOURCE_NETWORK
 from node import ApiServer
+from project_bind_trial import ProjectBindTrial
 from project_images import import_images
 from project_trial import ProjectTrial
 from trial import SCENARIOS, Gate, Result, Trial, Way
@@ -93,6 +94,8 @@ def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: b
     started = time.monotonic()
     if way:
         kind = ProjectTrial if SCENARIOS[name].is_project else Trial
+        if name.startswith("project-bind-"):
+            kind = ProjectBindTrial
         trial = kind(api, name, way, log_directory / name / way.value)
         title, results = f"{name}:{way.value}", {(name, way): trial.result}
     else:

@@ -8,15 +8,16 @@ import time
 from collections.abc import Callable, Iterator
 from http.client import HTTPConnection
 
-from failover_trial import HERE, KubesupTrial, RedisTrial, SentinelTrial
+from failover_trial import HERE, MEMBERS, KubesupTrial, PasswordTrial, RedisTrial, SentinelTrial
 from node import Pod
-from redis_clients import overlap
+from redis_clients import NEW_PASSWORD, OLD_PASSWORD, PASSWORDS, Writer, call, overlap
 
 # The seconds within which writes must resume with kubesup.
 MAX_OUTAGE = 45
 # The seconds until a hang, a partition or a power loss ends. An outage of this length means that nothing failed over.
 FAULT_SECONDS = 60
 API_OUTAGE_SECONDS = 40
+FULL_SYNC_SECONDS = 30
 
 
 def run(*command: object) -> None:
@@ -46,6 +47,27 @@ def dropping(pod: Pod, outgoing: str, incoming: str) -> Iterator[None]:
         yield
     finally:
         change("-D")
+
+
+@contextlib.contextmanager
+def slow_syncs(trial: RedisTrial) -> Iterator[set[str]]:
+    """Makes each replica that disconnects wait for a full sync. Yields the names of the Pods that have waited."""
+    waited = set()
+
+    def overflow_backlog(_: int) -> None:
+        for leader in (pod.address for pod in trial.pods() if pod.role == "leader" and not pod.is_deleted):
+            call(leader, "CONFIG", "SET", "repl-diskless-sync-delay", FULL_SYNC_SECONDS, "repl-backlog-size", "16kb")
+            call(leader, "EVAL", "for _ = 1, 4 do redis.call('SET', 'ballast', string.rep('x', 20000)) end", 0)
+            replicas = call(leader, "INFO", "replication")
+            waited.update(pod.name for pod in trial.pods() if f"={pod.address},port=6379,state=wait_bgsave" in replicas)
+
+    ballast = Writer("ballast", overflow_backlog, trial.log)
+    try:
+        trial.wait_until("the backlog overflows", ballast.works)
+        yield waited
+    finally:
+        ballast.stop()
+    trial.wait_until("syncs are fast again", lambda: trial.query("CONFIG", "SET", "repl-diskless-sync-delay", 0))
 
 
 def passes_readyz(pod: Pod) -> bool:
@@ -96,6 +118,7 @@ def peer_partition(trial: RedisTrial) -> None:
 
 
 def rolling_update(trial: RedisTrial) -> None:
+    trial.is_graceful = True
     pods = trial.pods()
     trial.kubectl("rollout", "restart", "statefulset/redis")
     for pod in reversed(pods):
@@ -141,12 +164,107 @@ def replace_replica(trial: RedisTrial) -> None:
         trial.check(not any(each.failures(trial.since) for each in trial.clients.values()), "no write fails")
 
 
+# Procedures of the example. Each function runs without a control, concurrently with the faults of Pods.
+
+
+def transfer_leadership(trial: KubesupTrial, name: str) -> None:
+    if trial.leader().name != name:
+        trial.kubesup("leader", "transfer", f"--to={name}")
+        trial.wait_until(f"{name} leads", lambda: trial.writable() == [name] and trial.is_complete())
+
+
+def slow_sync_restart(trial: KubesupTrial) -> None:
+    """The update replaces both replicas before the leader."""
+    transfer_leadership(trial, "redis-0")
+    with slow_syncs(trial) as waited:
+        rolling_update(trial)
+    trial.check(waited >= {"redis-1", "redis-2"}, "both replicas needed a full sync")
+
+
+def slow_sync_edit(trial: KubesupTrial) -> None:
+    trial.is_graceful = True
+
+    def count_edited() -> int:
+        return trial.query("CONFIG", "GET", "bind").count(["bind", "0.0.0.0"])
+
+    with slow_syncs(trial) as waited:
+        trial.kubectl("patch", "configmap/redis-config", '--patch={"data": {"bind": "0.0.0.0"}}')
+        for count in (1, 2, 3):
+            trial.wait_until(f"{count} of the members have restarted", lambda: count_edited() >= count)
+        trial.kubesup("rollout", "status", "--wait")
+    trial.check(waited, "a member needed a full sync")
+
+
+def unsynced_replicas(trial: KubesupTrial) -> None:
+    """One replica restarts and the other falls behind. The leader crashes before either has synchronized."""
+    leader = trial.leader()
+    restarted, lagging = (pod for pod in trial.pods() if pod.name != leader.name)
+    with slow_syncs(trial) as waited:
+        trial.kubectl("delete", "pod", restarted.name)
+        trial.wait_until("the new Pod waits for a full sync", lambda: restarted.name in waited)
+        with frozen(lagging.processes("redis-server")[0].pid):
+            call(leader.address, "CLIENT", "KILL", "TYPE", "replica")
+            trial.observe(2)
+        trial.observe(FULL_SYNC_SECONDS / 2)
+        trial.check([pod.name for pod in trial.pods() if pod.is_ready] == [leader.name], "only the leader is ready")
+        trial.kill_container(leader)
+
+
+def check_passwords(trial: KubesupTrial, *expected: str) -> None:
+    accepted = {each for each in (*PASSWORDS, "nopass") if trial.query("AUTH", "default", each)}
+    trial.check(accepted == set(expected), f"the members accept only {expected}")
+
+
+def first_password(trial: KubesupTrial) -> None:
+    trial.is_graceful = True
+    trial.run_readme('roll_out_passwords "$old"', old="nopass")
+    trial.run_readme('roll_out_passwords "$new"')
+    check_passwords(trial, NEW_PASSWORD)
+
+
+def password_change(trial: PasswordTrial) -> None:
+    trial.is_graceful = True
+    trial.run_readme('roll_out_passwords "$old"')
+    check_passwords(trial, OLD_PASSWORD, NEW_PASSWORD)
+    trial.run_readme('roll_out_passwords "$new"')
+    check_passwords(trial, NEW_PASSWORD)
+
+
+def naive_password_change(trial: PasswordTrial) -> None:
+    """The password changes in one step. A crash then gives it to a majority that lacks the latest writes."""
+    trial.is_graceful = True
+    transfer_leadership(trial, "redis-0")
+    leader, replica, first = map(trial.pod, MEMBERS)
+    trial.run_readme('store_passwords "$new"')
+    trial.kubectl("rollout", "restart", "statefulset/redis")
+    trial.wait_until("the first Pod is replaced", lambda: first.uid not in (pod.uid for pod in trial.pods()))
+    call(leader.address, "BGSAVE", "SCHEDULE")
+    trial.observe(20)
+    if trial.current(replica).is_deleted:
+        trial.check(False, "the update stalls")
+        # Let the update finish, to count the lost writes.
+        trial.kubectl("rollout", "status", "statefulset/redis")
+        return
+    trial.check(trial.clients["pool"].works(), "the leader accepts writes")
+    # The pause keeps the crash itself from losing a write.
+    call(leader.address, "CLIENT", "PAUSE", 10000, "WRITE")
+    trial.kill_container(leader)
+
+    def has_refused() -> bool:
+        return any("rejects the password" in trial.kubectl("logs", name) for name in MEMBERS)
+
+    trial.wait_until("the winner refuses the promotion", has_refused)
+    trial.run_readme('store_passwords "$old"')
+    check_passwords(trial, OLD_PASSWORD)
+
+
 # Faults of the cluster. Each function runs alone, with the leaders of both systems on the same node.
 
 
 def drain(trial: KubesupTrial, control: SentinelTrial) -> None:
     leaders = {each: each.leader() for each in (trial, control)}
     node = leaders[trial].node
+    trial.is_graceful = True
     try:
         trial.kubectl("drain", node, "--delete-emptydir-data")
         for each, leader in leaders.items():
@@ -196,4 +314,6 @@ def by_name(*scenarios: Callable) -> dict[str, Callable]:
 POD_FAULTS = by_name(
     hang, api_partition, peer_partition, lost_volume, edit_during_failover, rolling_update, crash, replace_replica
 )
+PASSWORD_CHANGES = by_name(password_change, naive_password_change)
+PROCEDURES = by_name(slow_sync_edit, slow_sync_restart, first_password, unsynced_replicas) | PASSWORD_CHANGES
 CLUSTER_FAULTS = by_name(drain, power_loss, node_partition, api_outage)

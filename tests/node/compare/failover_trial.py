@@ -3,6 +3,8 @@
 import contextlib
 import json
 import os
+import re
+import shlex
 import shutil
 import subprocess
 import time
@@ -10,13 +12,16 @@ from pathlib import Path
 
 import redis
 import redis.sentinel
-from base_trial import BaseTrial, Violation
+from base_trial import TIMEOUT, BaseTrial, Violation
 from node import ApiServer, Pod
 from redis_clients import (
     KEY,
+    NEW_PASSWORD,
+    OLD_PASSWORD,
     SOCKET_TIMEOUT,
     Writer,
     call,
+    log_in,
     overlap,
     write_and_confirm,
     write_and_disconnect,
@@ -78,6 +83,8 @@ class RedisTrial(ClusterTrial):
         self.monitors: dict[str, Writer] = {}
         self.roles: set[tuple[str, str | None]] = set()
         """Each Pod name with each value that its role label has had since the group first worked."""
+        self.is_graceful = False
+        """Whether the scenario requires kubesup to keep every acknowledged write."""
         self._confirmed: set[int] = set()
 
     def _record(self, pod: Pod) -> None:
@@ -165,11 +172,12 @@ class RedisTrial(ClusterTrial):
         self.wait_until("the replicas have caught up", lambda: self.query("GET", "end") == ["yes"] * len(MEMBERS))
         replies = self.wait_until("every member has listed its data", lambda: self.query("SMEMBERS", KEY))
         stored = set.intersection(*(set(map(int, reply)) for reply in replies))
+        self.lost_acknowledged = len(acknowledged - stored)
         self.lost_confirmed = len(confirmed - stored)
         self.overlap = overlap(list(self.monitors.values()))
         self.row |= {f"Outage: {name}": f"{client.outage(self.since):.0f} s" for name, client in self.clients.items()}
         self.row |= {
-            "Lost: acknowledged": f"{len(acknowledged - stored)} of {len(acknowledged)}",
+            "Lost: acknowledged": f"{self.lost_acknowledged} of {len(acknowledged)}",
             "Lost: confirmed": f"{self.lost_confirmed} of {len(confirmed)}",
             "Two writers": f"{self.overlap:.1f} s" if self.overlap else "no",
         }
@@ -199,7 +207,23 @@ class KubesupTrial(RedisTrial):
         self.create(objects)
 
     def _client(self) -> redis.Redis:
-        return redis.Redis(self.service_address("redis-leader"), socket_timeout=SOCKET_TIMEOUT)
+        address = self.service_address("redis-leader")
+        return redis.Redis(address, socket_timeout=SOCKET_TIMEOUT, redis_connect_func=log_in)
+
+    def kubesup(self, *arguments: str) -> None:
+        self._output_of("NODE_KUBESUP", *arguments, "--service=redis")
+
+    def run_readme(self, start: str, old: str = OLD_PASSWORD, new: str = NEW_PASSWORD) -> None:
+        """Runs the commands of the README that begin with `start`, after the README's functions."""
+        readme = (HERE.parents[2] / "examples/redis/README.md").read_text()
+        snippets = [text.strip() for _, text in re.findall(r"(```|`)(?:sh\n)?(.+?)\1", readme, re.DOTALL)]
+        script = [
+            f'kubectl() {{ "$KUBECTL" --namespace={self.namespace} "$@"; }}',
+            f"old={shlex.quote(old)} new={shlex.quote(new)}",
+            *(next(text for text in snippets if text.startswith(each)) for each in ("store_passwords()", start)),
+        ]
+        status, _, errors = self._execute(["sh", "-ec", "\n".join(script)], 2 * TIMEOUT)
+        self.expect(status == 0, f"the README's {start} succeeds: {errors}")
 
     def is_complete(self) -> bool:
         return sum(pod.role == "leader" for pod in self.pods()) == 1 and super().is_complete()
@@ -207,7 +231,16 @@ class KubesupTrial(RedisTrial):
     def verify(self) -> None:
         super().verify()
         self.check(not self.lost_confirmed, "no confirmed write is lost")
+        self.check(not (self.is_graceful and self.lost_acknowledged), "no acknowledged write is lost")
         self.check(not self.overlap, "two members are never writable together")
+
+
+class PasswordTrial(KubesupTrial):
+    """A group that has a password from its first start."""
+
+    def _deploy(self) -> None:
+        self.run_readme('store_passwords "$new"', new=OLD_PASSWORD)
+        super()._deploy()
 
 
 class SentinelTrial(RedisTrial):

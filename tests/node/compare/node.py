@@ -8,7 +8,7 @@ import ssl
 import subprocess
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 
@@ -17,6 +17,8 @@ from pathlib import Path
 class Process:
     pid: int
     start_time: int
+    name: str = field(compare=False)
+    process_group: int = field(compare=False)
 
     def path(self, path: str) -> Path:
         """Returns the location of a file in the process's container."""
@@ -79,8 +81,18 @@ class Pod:
             with contextlib.suppress(OSError):
                 command, _, fields = Path(f"/proc/{pid}/stat").read_text().partition("(")[2].rpartition(")")
                 if name in (None, command):
-                    processes.append(Process(int(pid), start_time=int(fields.split()[19])))
+                    values = fields.split()
+                    processes.append(Process(int(pid), int(values[19]), command, process_group=int(values[2])))
         return sorted(processes, key=lambda process: (process.start_time, process.pid))
+
+    def main_process(self, name: str) -> Process | None:
+        """Returns the oldest process with a name, unless the leader of its process group has exited.
+
+        A worker can outlive its main process, for example while the kernel kills the container's processes.
+        """
+        processes = self.processes()
+        pids = {process.pid for process in processes}
+        return next((process for process in processes if process.name == name and process.process_group in pids), None)
 
     def has_in_volume(self, text: str) -> bool:
         """Returns whether the kubelet has written a text to one of the Pod's ConfigMap or Secret volumes."""

@@ -4,9 +4,10 @@ The project keeps the settings and the probes that `init` wrote. By default, it 
 The conditions in scenarios.py apply, with the way `kustomize` as the control.
 """
 
+from project_bind_trial import ProjectBindTrial
 from project_images import SETTING
 from project_trial import FIRST, ProjectTrial, Release
-from trial import KUBESUP_ONLY, PROJECT_WAYS, scenario
+from trial import KUBESUP_ONLY, PROJECT_WAYS, Gate, scenario
 
 TYPO = "no_such_directive"
 # The default restart budget allows five crashes in five minutes, so it never ends a program that runs this long.
@@ -111,3 +112,51 @@ def project_forged_state(trial: ProjectTrial) -> None:
     trial.expect(not trial.file(pod, "/tmp/forged").exists(), "the forged hook does not run")
     # The forged value shows that the Pod has loaded the copy.
     trial.expect_start(pod, Release(value="forged").edit)
+
+
+# The proxy of the bind guide. No request to `web` may fail.
+
+
+@scenario(KUBESUP_ONLY)
+def project_bind_new_port(trial: ProjectBindTrial) -> None:
+    trial.deploy_proxy()
+    patch = "--patch=spec: {ports: [{name: metrics, port: 9102}]}"
+    first = trial.kubectl("patch", "service/web", patch, "--output=jsonpath={.spec.ports[0].name}")
+    trial.expect(first == "metrics", "the Service lists the new port first")
+    trial.stop_backend_pods("web", "rollout", "restart")
+    trial.expect_success()
+
+
+@scenario(KUBESUP_ONLY, short=True)
+def project_bind_update_while_empty(trial: ProjectBindTrial) -> None:
+    trial.deploy_proxy()
+    trial.stop_backend_pods("admin", "scale", "--replicas=0")
+    trial.stop_backend_pods("web", "rollout", "restart")
+    trial.expect_success()
+
+
+@scenario(KUBESUP_ONLY)
+def project_bind_start_while_empty(trial: ProjectBindTrial) -> None:
+    trial.deploy_proxy()
+    trial.stop_backend_pods("admin", "scale", "--replicas=0")
+    for pod in trial.pods():
+        trial.expect_start(trial.delete_pod(pod), "web")
+    trial.expect_success()
+    trial.expect_admin(None)
+    trial.kubectl("scale", "deployment/admin", "--replicas=1")
+    trial.expect_admin("admin")
+
+
+@scenario(KUBESUP_ONLY)
+def project_bind_renamed_port(trial: ProjectBindTrial) -> None:
+    trial.deploy_proxy()
+    trial.kubectl("patch", "service/admin", "--patch=spec: {ports: [{name: renamed, port: 80}]}")
+    trial.stop_backend_pods("web", "rollout", "restart")
+    trial.expect_admin("admin")
+    trial.expect_gate(Gate.FAILED, mentions="nginx.conf, line")
+    log = trial.kubectl("logs", trial.pods()[0].name)
+    trial.expect("bind admin keeps its previous data" in log, "the log names the bind")
+    trial.kubectl("annotate", "service/admin", "kubesup.dev/export.http=8080")
+    trial.expect_start(trial.delete_pod(trial.pods()[0]), "web")
+    trial.expect_success()
+    trial.expect_admin("admin")

@@ -71,8 +71,8 @@ class ProjectTrial(Trial):
     def _manifest(self) -> Path:
         return self._project / ("deployment.yaml" if self.way is Way.KUBESUP else "app.yaml")
 
-    def create(self, first: Release = FIRST, replicas: int = 3, wrapper: str = "exec", http: bool = False) -> None:
-        """Creates and applies the files. `wrapper` is shell code that precedes the command, and `http` checks /."""
+    def write_files(self, first: Release = FIRST, replicas: int = 3, wrapper: str = "exec", http: bool = False) -> None:
+        """Creates the files. `wrapper` is shell code that precedes the command, and `http` checks /."""
         self._program = dataclasses.replace(NGINX, container="main")
         self._values, self.client = {"replicas": replicas}, Client(NGINX.request)
         command = ["sh", "-c", f'{wrapper} nginx -g "daemon off;" -c "$0"']
@@ -89,10 +89,14 @@ class ProjectTrial(Trial):
             replace_in(self._manifest, "COMMAND", json.dumps([*command, "/config/nginx.conf"]))
             replace_in(self._manifest, "PROBE", f"{'httpGet' if http else 'tcpSocket'}: {{port: {PORT}}}")
         replace_in(self._manifest, "replicas: 3", f"replicas: {replicas}")
+
+    def create(self, first: Release = FIRST, **options: object) -> None:
+        """Creates and applies the files. `write_files` has the options."""
+        self.write_files(first, **options)
         self.apply(first)
 
     def deploy(self, first: Release = FIRST, **options: object) -> None:
-        """Deploys the first release, and starts to measure. `create` has the options."""
+        """Deploys the first release, and starts to measure. `write_files` has the options."""
         self.create(first, **options)
         self.start_load()
         self.expect_success()

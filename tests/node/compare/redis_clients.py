@@ -16,6 +16,8 @@ KEY = "writes"
 SOCKET_TIMEOUT = 2
 # The seconds between two attempts of one writer.
 INTERVAL = 0.2
+# The second password has characters that are special to the shell or to redis.conf.
+PASSWORDS = OLD_PASSWORD, NEW_PASSWORD = "first", r"""#a"b'c\n$d*`e"""
 _elements = itertools.count()
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -99,11 +101,23 @@ def write_and_disconnect(client: redis.Redis, element: int) -> None:
         client.connection_pool.disconnect()
 
 
+def log_in(connection: redis.Connection) -> None:
+    """Sets up a new connection with the first password that the server accepts."""
+    connection.on_connect()
+    for password in PASSWORDS:
+        with contextlib.suppress(redis.ResponseError, redis.AuthenticationError):
+            connection.send_command("AUTH", "default", password)
+            connection.read_response()
+            return
+
+
 def call(address: str | None, *command: object, port: int = 6379):
     """Runs one command on a new connection, and returns the reply."""
     if not address:
         raise redis.ConnectionError("the Pod has no address")
-    connection = redis.Connection(address, port, socket_timeout=SOCKET_TIMEOUT, decode_responses=True)
+    connection = redis.Connection(
+        address, port, socket_timeout=SOCKET_TIMEOUT, decode_responses=True, redis_connect_func=log_in
+    )
     try:
         connection.send_command(*command)
         return connection.read_response()

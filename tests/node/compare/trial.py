@@ -139,6 +139,8 @@ class Result:
 
 
 class Trial(BaseTrial):
+    pod_security = "restricted"
+
     def __init__(self, api: ApiServer, name: str, way: Way, directory: Path) -> None:
         super().__init__(api, f"{name}-{way.value}", directory)
         self.way = way
@@ -161,7 +163,7 @@ class Trial(BaseTrial):
 
     def run(self, steps: Callable[["Trial"], None], keep: bool) -> Result:
         """Runs the steps, and saves the state of the namespace. Unless `keep` is set, deletes the workload."""
-        self._create_namespace(pod_security="restricted")
+        self._create_namespace(self.pod_security)
         with contextlib.closing(self._watch):
             try:
                 steps(self)
@@ -171,7 +173,8 @@ class Trial(BaseTrial):
             finally:
                 self._finish()
             # The comparison with the control comes later, so any failed request can turn out to be a violation.
-            if self.result.violations or self.result.failed_requests or self.result.time_allowance:
+            result = self.result
+            if result.violations or result.failed_requests or result.program_restarts or result.time_allowance:
                 self._save_state(f"--container={self._program.container}")
         if not keep:
             # Deleting the namespace would cost the API server much more CPU time.
@@ -186,8 +189,13 @@ class Trial(BaseTrial):
         self._record_main_process(pod)
 
     def _record_main_process(self, pod: Pod) -> None:
-        if not pod.is_deleted and (pod.is_ready or pod.container_id in self._main_processes):
-            self._main_processes[pod.container_id].update(pod.processes(self._program.executable)[:1])
+        if pod.is_deleted or not (pod.is_ready or pod.container_id in self._main_processes):
+            return
+        known = self._main_processes[pod.container_id]
+        process = pod.main_process(self._program.executable)
+        if process and process not in known:
+            known.add(process)
+            self.log(f"{pod.name} has the main process {process.pid}")
 
     def _finish(self) -> None:
         result = self.result

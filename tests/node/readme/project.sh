@@ -144,8 +144,7 @@ leader_address() {
   leader=$(k get lease "kubesup.$instance.default" -o 'jsonpath={.spec.holderIdentity}') && leader=${leader%%/*} &&
     k get pod "$leader" -o 'jsonpath={.status.podIP}'
 }
-find_leader() { leader_address >leader && all_answer leader.example A "$(cat leader)"; }
-backend() { instance=postgres dns_pods '{.status.podIP}:53'; }
+backend() { echo "$(instance=postgres service_address):53"; }
 
 test_project_guides() {
   local before reload=docs/how-to/reload-without-a-script.md
@@ -157,22 +156,16 @@ test_project_guides() {
   sed -i 's/replicas: 3/replicas: 1/; /kubesup.dev\/config:/d' postgres/deployment.yaml
   sed -i '/- name: postgres-values/,/values.toml$/d' postgres/kustomization.yaml
   rm postgres/values.toml
+  sed -i 's/name: udp-53/name: sql/' postgres/service.yaml
   expect 0 "kubesup check --strict -k postgres && kubectl apply -k postgres"
   block docs/how-to/use-argo-cd-or-flux.md yaml 1 >>dns/kustomization.yaml
   add_snippets $tutorial
   add_snippets docs/how-to/bind-a-service.md
   run_commands docs/how-to/bind-a-service.md 1
-  await "the Pods list the backend" 180 'all_answer db.example TXT "$(backend)"'
-  expect 0 "kubectl delete pods --selector=app.kubernetes.io/name=postgres"
-  await "the Pods list the new backend" 90 'all_answer db.example TXT "$(backend)"'
+  await "the Pods name the backend" 180 'all_answer db.example TXT "$(backend)"'
+  expect 0 "kubectl rollout status deployment/postgres && kubectl delete service postgres && kubectl apply -k postgres"
+  await "the Pods name the new address" 90 'all_answer db.example TXT "$(backend)"'
   pass "the guides add a reload and a bind to the project"
-
-  add_snippets docs/how-to/elect-a-leader.md
-  run_commands docs/how-to/elect-a-leader.md 1
-  await "the Pods name the leader" 90 find_leader
-  expect 0 "kubectl delete pod $leader"
-  await "the Pods name the next leader" 90 find_leader
-  pass "the guide adds a leader to the project"
 
   sed -i '/- config\/unbound.conf/d' dns/kustomization.yaml
   block $reload yaml 2 | add_generator

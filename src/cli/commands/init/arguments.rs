@@ -37,8 +37,8 @@ pub struct Arguments {
     /// Image that contains the program
     #[arg(long, value_parser = parse_image)]
     pub(super) image: String,
-    /// Port on which the program listens. Can be repeated
-    #[arg(long = "port", value_name = "PORT[/udp]", required = true, value_parser = parse_port)]
+    /// Port on which the program listens, if any. Can be repeated
+    #[arg(long = "port", value_name = "PORT[/udp]", value_parser = parse_port)]
     pub(super) ports: Vec<Port>,
     #[arg(long, value_name = "CHECK", value_parser = parse_health_check)]
     #[arg(

@@ -3,26 +3,16 @@
 use std::time::Duration;
 
 use clap::Args;
-use kubesup_cluster::port_forward::KubeconfigOptions;
-use kubesup_rollout::WorkloadRef;
 
+use crate::commands::group_target::GroupFlags;
 use crate::commands::live::arguments::{Output, parse_duration};
-use crate::commands::run::ClusterFlags;
-use crate::commands::workload_argument;
 
 /// The arguments of `kubesup leader`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// The subcommand.
     pub action: Action,
-    /// The options that select the cluster.
-    pub cluster_options: KubeconfigOptions,
-    /// The workload of the group.
-    pub workload: Option<WorkloadRef>,
-    /// `--service`: the Service whose members elect the leader.
-    pub service: Option<String>,
-    /// `--group`: the group name.
-    pub group: Option<String>,
+    pub(in crate::commands) flags: GroupFlags,
     /// `--lease`: the name of the Lease, instead of a Service and a group.
     pub lease: Option<String>,
 }
@@ -78,7 +68,7 @@ pub(in crate::commands) enum LeaderCommand {
         #[arg(long, hide = true, value_parser = ["text", "json"], conflicts_with = "output")]
         format: Option<String>,
         #[command(flatten)]
-        flags: GroupFlags,
+        flags: LeaseFlags,
     },
     /// Make the leader step down, and wait for a new leader
     #[command(after_help = TRANSFER)]
@@ -90,29 +80,17 @@ pub(in crate::commands) enum LeaderCommand {
         #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
         timeout: Duration,
         #[command(flatten)]
-        flags: GroupFlags,
+        flags: LeaseFlags,
     },
 }
 
 /// The flags that select the Lease of a service group.
 #[derive(Args)]
-pub(in crate::commands) struct GroupFlags {
-    /// Deployment, StatefulSet or DaemonSet of the group, such as statefulset/db
-    #[arg(value_parser = workload_argument::parse, conflicts_with_all = ["service", "lease"])]
-    workload: Option<WorkloadRef>,
+pub(in crate::commands) struct LeaseFlags {
     #[command(flatten)]
-    cluster: ClusterFlags,
-    /// Namespace of the group [default: the namespace of this Pod or of the context]
-    #[arg(short, long)]
-    namespace: Option<String>,
-    /// Service whose members elect the leader
-    #[arg(long)]
-    service: Option<String>,
-    /// Group name [default: "default" with --service, otherwise the group of the workload or this Pod]
-    #[arg(long)]
-    group: Option<String>,
+    group: GroupFlags,
     /// Name of the Lease [default: kubesup.SERVICE.GROUP]
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["service", "group"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["workload", "service", "group"])]
     lease: Option<String>,
 }
 
@@ -131,10 +109,7 @@ impl LeaderCommand {
         };
         Arguments {
             action,
-            cluster_options: flags.cluster.with_namespace(flags.namespace),
-            workload: flags.workload,
-            service: flags.service,
-            group: flags.group,
+            flags: flags.group,
             lease: flags.lease,
         }
     }

@@ -2,27 +2,15 @@
 
 use std::time::Duration;
 
-use clap::Args;
-use kubesup_cluster::port_forward::KubeconfigOptions;
-use kubesup_rollout::WorkloadRef;
-
+use crate::commands::group_target::GroupFlags;
 use crate::commands::live::arguments::{Output, parse_duration};
-use crate::commands::run::ClusterFlags;
-use crate::commands::workload_argument;
 
 /// The arguments of `kubesup rollout`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Arguments {
     /// The subcommand.
     pub action: Action,
-    /// The options that select the cluster.
-    pub cluster_options: KubeconfigOptions,
-    /// The workload of the group.
-    pub workload: Option<WorkloadRef>,
-    /// `--service`: the peer Service of the group.
-    pub service: Option<String>,
-    /// `--group`: the group name.
-    pub group: Option<String>,
+    pub(in crate::commands) flags: GroupFlags,
 }
 
 /// A subcommand of `kubesup rollout`.
@@ -100,25 +88,6 @@ pub(in crate::commands) enum RolloutCommand {
     Promote(GroupFlags),
 }
 
-/// The flags that select a service group.
-#[derive(Args)]
-pub(in crate::commands) struct GroupFlags {
-    /// Deployment, StatefulSet or DaemonSet of the group, such as deployment/web
-    #[arg(value_parser = workload_argument::parse, conflicts_with = "service")]
-    workload: Option<WorkloadRef>,
-    #[command(flatten)]
-    cluster: ClusterFlags,
-    /// Namespace of the group [default: the namespace of this Pod or of the context]
-    #[arg(short, long)]
-    namespace: Option<String>,
-    /// Peer Service of the group [default: the Service of the Pod in which this command runs]
-    #[arg(long)]
-    service: Option<String>,
-    /// Group name [default: "default" with --service, otherwise the group of the workload or this Pod]
-    #[arg(long)]
-    group: Option<String>,
-}
-
 impl RolloutCommand {
     pub(in crate::commands) fn into_arguments(self) -> Arguments {
         let (action, flags) = match self {
@@ -132,12 +101,6 @@ impl RolloutCommand {
             Self::Retry(flags) => (Action::Retry, flags),
             Self::Promote(flags) => (Action::Promote, flags),
         };
-        Arguments {
-            action,
-            cluster_options: flags.cluster.with_namespace(flags.namespace),
-            workload: flags.workload,
-            service: flags.service,
-            group: flags.group,
-        }
+        Arguments { action, flags }
     }
 }

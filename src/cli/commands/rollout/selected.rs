@@ -55,14 +55,15 @@ impl<'a> SelectedGroup<'a> {
         arguments: &'a Arguments,
         process_env: &'a ProcessEnv,
     ) -> Result<SelectedGroup<'a>, Failure> {
-        let (options, group) = (&arguments.cluster_options, arguments.group.as_deref());
+        let flags = &arguments.flags;
+        let (options, group) = (&flags.cluster_options(), flags.group.as_deref());
         let mut problems = Vec::new();
-        let (target, name) = if let Some(reference) = &arguments.workload {
+        let (target, name) = if let Some(reference) = &flags.workload {
             let target = group_target::connect(options, process_env).await?;
             let name = of_workload(&target, reference, arguments).await;
             let name = name.map_err(|failure| target.name_server(failure))?;
             (target, name)
-        } else if let Some(service) = arguments.service.clone() {
+        } else if let Some(service) = flags.service.clone() {
             let group = group.unwrap_or("default").to_owned();
             let target = group_target::connect(options, process_env).await?;
             (target, GroupName { service, group })
@@ -108,10 +109,10 @@ impl<'a> SelectedGroup<'a> {
 
     /// Adds the other likely causes of a missing state: a wrong name, or a workload without a canary rollout.
     async fn explain_missing(&self, error: RolloutError) -> RolloutError {
-        let hint = if let Some(reference) = &self.arguments.workload {
+        let hint = if let Some(reference) = &self.arguments.flags.workload {
             let workload = workload::argument(reference);
             format!("also check that {workload} sets rollout to canary")
-        } else if self.arguments.service.is_some() {
+        } else if self.arguments.flags.service.is_some() {
             let groups = self.workloads.suggestion().await;
             format!("if the name is wrong: {groups}")
         } else {
@@ -126,7 +127,7 @@ impl<'a> SelectedGroup<'a> {
         let group = state.group.as_ref();
         let peers = self.rollout.read_peers().await?;
         let recorded = group.and_then(|group| group.workload.as_ref());
-        let owner = match recorded.or(self.arguments.workload.as_ref()) {
+        let owner = match recorded.or(self.arguments.flags.workload.as_ref()) {
             None => Owner::Unknown,
             Some(reference) => match self.workloads.read(reference).await {
                 Ok(object) => Owner::Known(Box::new(object)),
@@ -346,7 +347,7 @@ impl<'a> SelectedGroup<'a> {
     }
 
     fn cluster(&self) -> Option<Cluster> {
-        let (options, process_env) = (&self.arguments.cluster_options, self.process_env);
+        let (options, process_env) = (&self.arguments.flags.cluster_options(), self.process_env);
         let mut target = port_forward::local_target(options, &process_env.environment).ok()?;
         target.namespace.clone_from(&self.target.namespace);
         Cluster::new(target).ok()
@@ -366,7 +367,10 @@ async fn of_workload(
     };
     let mut printed = Vec::new();
     loop {
-        match target.group_of(reference, arguments.group.as_deref()).await {
+        match target
+            .group_of(reference, arguments.flags.group.as_deref())
+            .await
+        {
             Err(error) if error.kind == ErrorKind::Unknown && may_retry() => {
                 print_new(vec![format!("warning: {error}")], &mut printed)?;
                 sleep(POLL_INTERVAL).await;

@@ -49,6 +49,8 @@ pub(in super::super) enum Action {
     BlockPromotion(usize),
     /// The leader's program hangs for good.
     Hang(usize),
+    /// The leader begins to stop its program for a restart.
+    PlannedStop(usize),
 }
 
 impl SimCluster {
@@ -123,6 +125,9 @@ impl SimCluster {
             }
             if remaining.hangs > 0 && member.leads.is_some() {
                 actions.push(Action::Hang(index));
+            }
+            if remaining.planned_stops > 0 && member.leads.is_some() {
+                actions.push(Action::PlannedStop(index));
             }
             if remaining.leaves > 0 && member.leads.is_some() {
                 actions.push(Action::Leave(index));
@@ -308,6 +313,7 @@ impl SimCluster {
                 self.members[index].lags = true;
             }
             Action::Hang(index) => self.hang(index),
+            Action::PlannedStop(index) => self.begin_planned_stop(index),
             Action::BlockPromotion(index) => {
                 self.remaining_faults.stuck_promotions -= 1;
                 self.disturbed();

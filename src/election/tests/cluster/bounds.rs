@@ -46,6 +46,8 @@ pub(in super::super) struct Faults {
     pub(in super::super) stuck_promotions: u8,
     /// The leader's health check fails from now on. Each other member fails its check until it is the leader.
     pub(in super::super) hangs: u8,
+    /// The leader steps down for a restart, and its program can take any time to stop.
+    pub(in super::super) planned_stops: u8,
 }
 
 /// The parameters of a simulated cluster.

@@ -154,6 +154,16 @@ impl SimCluster {
         }
     }
 
+    pub(super) fn begin_planned_stop(&mut self, leader: usize) {
+        self.remaining_faults.planned_stops -= 1;
+        self.disturbed();
+        let member = &mut self.members[leader];
+        member.candidate.restarting = member.leads;
+        member.candidate.is_stopping = true;
+        let candidate = member.candidate.clone();
+        self.feed(leader, Input::Candidate(candidate));
+    }
+
     fn set_health(&mut self, index: usize, health: ProgramHealth) {
         self.members[index].candidate.health = health;
         self.feed(
@@ -172,6 +182,8 @@ impl SimCluster {
         }
         member.candidate.demoted = term;
         member.candidate.stuck = None;
+        member.candidate.restarting = None;
+        member.candidate.is_stopping = false;
         let candidate = member.candidate.clone();
         self.feed(index, Input::Candidate(candidate));
     }

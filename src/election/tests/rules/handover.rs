@@ -51,6 +51,36 @@ fn shutdown_has_no_demotion_timeout_while_renewing() {
 }
 
 #[test]
+fn planned_stop_suspends_demotion_timeout() {
+    let mut test = Test::leading();
+    test.candidate(|candidate| candidate.restarting = Some(4));
+    test.candidate(|candidate| candidate.is_stopping = true);
+    for second in (5..60).step_by(5) {
+        test.advance_to(1000 * S + S * second);
+        let renewal = test.take_write();
+        test.ok(&renewal, &format!("{}", 20 + second));
+    }
+    test.candidate(|candidate| candidate.is_stopping = false);
+    assert_eq!(test.election.directive(), Directive::Demote { term: 4 });
+    test.advance_to(test.now + 3 * S);
+    assert_eq!(test.election.directive(), Directive::Kill { term: 4 });
+}
+
+#[test]
+fn demotion_timeout_limits_reload_and_unhealthy_stop() {
+    for (is_stopping, health) in [
+        (false, crate::ProgramHealth::Passing),
+        (true, crate::tests::UNHEALTHY),
+    ] {
+        let mut test = Test::leading();
+        test.candidate(|candidate| (candidate.restarting, candidate.health) = (Some(4), health));
+        test.candidate(|candidate| candidate.is_stopping = is_stopping);
+        test.advance_to(1003 * S);
+        assert_eq!(test.election.directive(), Directive::Kill { term: 4 });
+    }
+}
+
+#[test]
 fn replaced_pod_demotes_without_writing() {
     let mut test = Test::leading();
     test.candidate(|candidate| candidate.leaving = Some(Leaving::Gone));

@@ -84,7 +84,7 @@ fn unsatisfied_reason(group: BoundGroup, required: &[&str]) -> Option<String> {
     };
     let metadata = metadata(required);
     let statuses = statuses(&state, &metadata);
-    let is_seen = satisfied(&state, &metadata).count() == 1;
+    let is_seen = visible(&state, &metadata).count() == 1;
     assert_eq!(is_seen, statuses[0].unsatisfied.is_none());
     statuses[0].unsatisfied.clone()
 }
@@ -137,15 +137,21 @@ fn unsatisfied_bind_reports_habitat_message() {
 }
 
 #[test]
-fn active_member_with_exports_satisfies_bind_when_unready() {
-    let suspect = group(
-        &[("username", "\"app\"")],
-        vec![member("1", true, true), member("2", false, false)],
-    );
-    assert_eq!(
-        unsatisfied_reason(suspect, &["port", "sql", "username"]),
-        None
-    );
+fn only_required_bind_needs_alive_member() {
+    for members in [vec![], vec![member("1", false, false)]] {
+        let visible_count = 3 * members.len();
+        let group = group(&[], members);
+        let binds = ["cache", "db", "undeclared"].map(|name| (name.to_owned(), group.clone()));
+        let state = ClusterState {
+            binds: binds.into(),
+            ..empty()
+        };
+        let metadata = metadata(&["port"]);
+        let statuses = statuses(&state, &metadata);
+        let blocks: Vec<_> = statuses.iter().map(|it| it.unsatisfied.is_some()).collect();
+        assert_eq!(blocks, [false, true, false]);
+        assert_eq!(visible(&state, &metadata).count(), visible_count);
+    }
 }
 
 #[test]
@@ -227,6 +233,18 @@ fn shell_unsafe_exports_are_ignored_and_reported() {
             problem.ends_with("remove any control characters and $ ` \" \\"),
             "{problem}"
         );
+    }
+}
+
+#[test]
+fn export_that_replaces_port_must_be_port_number() {
+    for text in ["'5432; id'", "'5432'", "0", "65536", "1.5", "[1]"] {
+        let exports = ["port", "sql", "admin", "other"].map(|key| (key, text));
+        let mut group = group(&exports, vec![member("1", true, false)]);
+        group.port_names = vec!["admin".to_owned()];
+        let (values, problems) = annotation_exports(&group);
+        assert_eq!(values.keys().collect::<Vec<_>>(), ["other"], "{text}");
+        assert_eq!(problems.len(), 3, "{problems:#?}");
     }
 }
 

@@ -1,9 +1,8 @@
-//! Builds the Habitat-compatible `bind` tree from the members of bound Services. The tree contains only satisfied
-//! binds.
+//! Builds the Habitat-compatible `bind` tree from the members of bound Services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kubesup_state::{BoundGroup, BoundLeader};
+use kubesup_state::{BoundGroup, BoundLeader, by_name};
 use serde::Serialize;
 
 use super::{Ident, Input, Member, MemberSys};
@@ -18,20 +17,18 @@ pub struct BindGroup {
     members: Vec<Member>,
 }
 
-/// Returns the satisfied binds by name.
+/// Returns the visible binds by name.
 pub(super) fn tree(input: &Input<'_>) -> BTreeMap<String, BindGroup> {
-    let satisfied = binds::satisfied(input.state, &input.package.metadata);
-    satisfied
+    binds::visible(input.state, &input.package.metadata)
         .map(|(name, group)| (name.clone(), BindGroup::new(group)))
         .collect()
 }
 
-/// Returns all members of a bound group, including terminating members, ordered by `member_id`.
+/// Returns all members of a bound group, including terminating members, ordered by Pod name.
 pub fn population(group: &BoundGroup) -> impl Iterator<Item = Member> + use<'_> {
     let exports = Exports::of(group);
     let alive: BTreeSet<_> = group.alive().map(|member| &member.member_id).collect();
-    let members = group.members.values();
-    members
+    by_name(&group.members)
         .map(move |member| bound_member(member, alive.contains(&member.member_id), group, &exports))
 }
 
@@ -73,27 +70,19 @@ fn bound_member(
     Member {
         member_id: member.member_id.as_ref().to_owned(),
         pkg,
-        pkg_incarnation: 0,
         package,
         service: group.service.clone(),
         group: group.group.clone(),
         org: group.org.clone(),
-        persistent: false,
         leader: is_leader,
         follower: !is_leader && has_election,
-        update_leader: false,
-        update_follower: false,
         election_is_running: group.leader == BoundLeader::Vacant,
-        election_is_no_quorum: false,
         election_is_finished: matches!(group.leader, BoundLeader::Member(_)),
-        update_election_is_running: false,
-        update_election_is_no_quorum: false,
-        update_election_is_finished: false,
         sys: MemberSys::of(member, 0),
         alive,
         suspect: !alive && !member.terminating,
-        confirmed: false,
         departed: !alive && member.terminating,
         cfg: exports.of_member(member),
+        ..Member::default()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_state::{Members, ServiceMember, ordinal};
+use kubesup_state::{Members, ServiceMember, by_name, ordinal};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -116,8 +116,7 @@ fn entry(key: &str, content: &[u8]) -> Option<(String, Value)> {
 
 /// Returns the endpoints of the Service with the DNS name `domain`.
 fn endpoints<'a>(members: &'a Members, domain: Option<&str>) -> Vec<Endpoint<'a>> {
-    let members = members.values();
-    members
+    by_name(members)
         .map(|member| Endpoint::new(member, domain))
         .collect()
 }

@@ -141,6 +141,12 @@ pub(super) fn quote(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     Ok(Value::String(text).to_string().into())
 }
 
+/// `{{shellQuote value}}` returns one word that a POSIX shell does not expand.
+pub(super) fn shell_quote(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
+    arguments.at_most(1)?;
+    Ok(format!("'{}'", arguments.scalar(0)?.replace('\'', r"'\''")).into())
+}
+
 /// `{{urlencode value}}` percent-encodes all bytes except the unreserved characters of RFC 3986.
 pub(super) fn urlencode(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC

@@ -249,6 +249,10 @@ fn computing_helpers_return_expected_values() {
             "9;10;",
         ),
         (r#"{{quote "a\"\\\n"}} {{quote 1}}"#, r#""a\"\\\n" "1""#),
+        (
+            r#"{{shellQuote "a'$b"}} {{shellQuote ""}} {{shellQuote 1}}"#,
+            r"'a'\''$b' '' '1'",
+        ),
         (r#"{{urlencode "p@ss w/ö~-._"}}"#, "p%40ss%20w%2F%C3%B6~-._"),
         (r#"{{joinHostPort "10.0.0.1" 80}}"#, "10.0.0.1:80"),
         (r#"{{joinHostPort "fd00::5" three}}"#, "[fd00::5]:3"),

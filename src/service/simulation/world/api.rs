@@ -20,6 +20,7 @@ pub enum Channel {
     Pod,
     /// The ConfigMap and the Secret.
     ConfigMaps,
+    /// The endpoints of the group and of the bound Services.
     Peers,
     Workload,
     State,
@@ -118,6 +119,7 @@ impl World {
                 objects::slice(self.endpoints()),
             ]);
             updates.extend(self.configuration(index));
+            updates.extend(self.deliver_backends(index));
         }
         self.step(index, Input::Observed(updates));
     }
@@ -160,7 +162,11 @@ impl World {
             Channel::Workload => Input::Rollout(RolloutEvent::Workload(self.owner())),
             _ if !container.is_connected => return self.list(index),
             Channel::Pod => Input::Observed(vec![objects::watched_pod(&self.pods[index])]),
-            Channel::Peers => Input::Observed(vec![objects::slice(self.endpoints())]),
+            Channel::Peers => {
+                let mut updates = self.deliver_backends(index);
+                updates.push(objects::slice(self.endpoints()));
+                Input::Observed(updates)
+            }
             Channel::ConfigMaps => Input::Observed(self.configuration(index)),
         };
         self.step(index, input);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_election::Moment;
+use kubesup_lifecycle::status::Phase;
 use kubesup_lifecycle::{Command, Drained, Event, ExitCause, Now};
 use kubesup_rollout::Request;
 use kubesup_service::announce::EventTracker;
@@ -19,7 +20,7 @@ use super::api::Call;
 use super::guarantees::Disruption;
 use super::lease::Message;
 use super::program::{Content, Program, Role};
-use super::{CHANNELS, Channel, Edit, Guarantee, Reload, World};
+use super::{CHANNELS, Channel, Edit, Guarantee, Reload, World, binds};
 use crate::secs;
 
 const STARTUP: Duration = secs(2);
@@ -92,6 +93,10 @@ pub struct Container {
     /// The messages about the Lease, and when they arrive.
     pub lease_messages: VecDeque<(Duration, Message)>,
     pub disk: Option<Content>,
+    /// The version of the bound Services' endpoints on disk.
+    backends: Option<u8>,
+    /// Since when the program has been able to load each newer version that the watches have delivered.
+    pub unloaded_backends: Vec<(Duration, u8)>,
     /// The version of the Secret in the Pod's volume.
     mounted_secret: usize,
     watches_files: bool,
@@ -117,6 +122,8 @@ impl Container {
             due: Default::default(),
             lease_messages: VecDeque::new(),
             disk: None,
+            backends: None,
+            unloaded_backends: Vec::new(),
             mounted_secret,
             watches_files: false,
             program: None,
@@ -205,6 +212,7 @@ impl World {
                 wall: now.as_micros().try_into().unwrap(),
             },
         };
+        let watches = self.container(index).service.desired_watches().len();
         let (mut exit, mut steps) = (None, 0);
         while exit.is_none()
             && let Some(input) = self.container(index).inputs.pop_front()
@@ -220,9 +228,22 @@ impl World {
                 }
             }
         }
+        // A template that reads a leader adds the Leases of the bound Services.
+        if self.setup.has_binds && self.container(index).service.desired_watches().len() > watches {
+            self.notify(index, Channel::Peers);
+        }
         let pod = &mut self.pods[index];
         let container = pod.container.as_mut().unwrap();
         container.tick_at = container.service.due().map(|at| container.started_at + at);
+        // `/readyz` passes again if a drain ends without a restart.
+        if let Some(program) = &mut container.program
+            && self.setup.has_binds
+            && program.is_leaving
+            && container.service.snapshot().status.phase == Phase::Running
+        {
+            program.is_leaving = false;
+            pod.history.disrupted_until = now;
+        }
         if self.setup.has_cache {
             pod.cache.update(&container.service, now);
         }
@@ -246,6 +267,11 @@ impl World {
             }
             Output::Write(write) => {
                 let content = container.content(&write);
+                container.backends = write
+                    .config
+                    .files
+                    .get("config/backends")
+                    .map(|it| binds::parse(it, &container.service));
                 container.has_first_edit &= container.disk.is_none_or(|it| it.edit == content.edit);
                 self.check_files(index, content.edit);
                 self.log.steps += 1;
@@ -353,6 +379,7 @@ impl World {
             program.has_passed_last_check = code == 0;
             if code == 0 {
                 program.passed_as = program.content.role;
+                program.has_been_healthy = true;
             }
         }
         container.report(ended(Hook::HealthCheck, code));
@@ -374,13 +401,17 @@ impl World {
         self.check_start(index, content);
         self.container(index).program = Some(Program {
             content,
+            backends: self.container(index).backends,
             started_with: content.edit,
+            started_at: self.now,
             loaded_at: up_at,
             up_at: Some(up_at),
             reloads_at: None,
             stops_at: None,
             is_leaving: false,
             has_passed_last_check: false,
+            has_been_healthy: false,
+            has_led: false,
             passed_as: Role::None,
             hung_since: None,
         });
@@ -430,7 +461,9 @@ impl World {
             if program.content.edit != content.edit {
                 program.loaded_at = now;
             }
+            program.has_led |= matches!(program.content.role, Role::Leader(_));
             program.content = content;
+            program.backends = self.container(index).backends;
         }
         self.container(index).program = Some(program);
         let fails = is_refused && self.setup.reload != Reload::Blind;

@@ -49,6 +49,8 @@ pub enum Guarantee {
     KeepsData,
     /// Edits and renewed Secrets do not cost a healthy group its majority.
     KeepsQuorum,
+    /// A program that reloads gets the endpoints of its binds in time.
+    CurrentEndpoints,
     /// Time passes.
     NoBusyLoop,
     /// In the end, the gate succeeds only if every available Pod has loaded the latest edit and Secret, and a

@@ -27,13 +27,18 @@ fn package(setup: Setup) -> Package {
         }),
         ..Package::default()
     };
-    if !setup.has_package {
-        return package;
-    }
     let source = |text: &str| Source {
         origin: "a test".into(),
         text: text.into(),
     };
+    if setup.has_binds {
+        package
+            .config
+            .insert("backends".into(), source(super::binds::TEMPLATE));
+    }
+    if !setup.has_package {
+        return package;
+    }
     package
         .config
         .insert("a.toml".into(), source("edit = '{{cfg.edit}}'"));
@@ -107,6 +112,9 @@ fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
     }
     if setup.exits_with_program {
         set("on-exit", "exit");
+    }
+    if setup.has_binds {
+        set("bind", "api:api,admin:admin");
     }
     set("service", PEER_SERVICE);
     let mut files = Vec::new();

@@ -36,9 +36,16 @@ impl Role {
 
 /// A running process.
 #[derive(Debug, Clone, Copy)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Program {
     pub content: Content,
+    /// The version of the bound Services' endpoints.
+    pub backends: Option<u8>,
     pub started_with: Edit,
+    pub started_at: Duration,
     /// When the program loaded its edit.
     pub loaded_at: Duration,
     /// When the program finishes its startup. `None` afterward.
@@ -49,6 +56,9 @@ pub struct Program {
     /// Whether kubesup is draining or stopping the program.
     pub is_leaving: bool,
     pub has_passed_last_check: bool,
+    pub has_been_healthy: bool,
+    /// Whether a reload has found the program promoted.
+    pub has_led: bool,
     /// The role with which the program last passed a health check.
     pub passed_as: Role,
     /// Since when the program has responded only to SIGKILL.

@@ -296,7 +296,11 @@ impl Group {
                 let mut rows = state.rows.values();
                 state.phase() == phase
                     && state.rows.len() == group.pods.len()
-                    && rows.all(|row| row.slot.is_none() && row.revision == goal)
+                    && rows.all(|row| {
+                        row.slot.is_none()
+                            && row.revision == goal
+                            && row.load != kubesup_rollout::Load::Pending
+                    })
             };
             group.running().iter().all(|it| *it == greeting) && group.state().is_some_and(is_done)
         });

@@ -25,7 +25,12 @@ spec:
 {{#if is_port_check}}
         # This check shows only that the port is open. http://pod-ip:PORT/PATH or exec:COMMAND finds more bad edits.
 {{/if}}
+{{#if health_check}}
         kubesup.dev/health-check: {{health_check}}
+{{else}}
+        # Set a command that fails if the program does not work, or use hooks/health-check:
+        # kubesup.dev/health-check: exec:COMMAND
+{{/if}}
         # Exit if the program crashes twice in ten minutes, so that Kubernetes counts a restart and your alerts fire.
         kubesup.dev/restart-budget: 2/10m
 
@@ -37,6 +42,7 @@ spec:
         # hooks/reconfigure. Try a broken file: if the program still prints the text, keep the restart.
         # kubesup.dev/reconfigure: signal:HUP
         # kubesup.dev/reconfigure-confirm: output:TEXT
+        # kubesup.dev/reconfigure-timeout: 10s
 
         # If SIGTERM does not stop the program gracefully, set the image's STOPSIGNAL:
         # kubesup.dev/stop-signal: QUIT

@@ -1,0 +1,102 @@
+//! Changes bound Services during other work. The world checks that the programs load each change in time.
+
+use kubesup_rollout::Load;
+use kubesup_rollout::RolloutPhase::{Complete, Failed};
+
+use crate::secs;
+use crate::world::Edit::{New, Old, Rejected, Unhealthy};
+use crate::world::{CHART, Change, Reload, SETUP, Setup, World};
+
+const SLOW_DRAIN: Setup = Setup {
+    has_binds: true,
+    probe: secs(20),
+    ..SETUP
+};
+
+fn replace_backends_for_a_minute(world: &mut World) {
+    for _ in 0..30 {
+        world.replace_backends();
+        world.run(2);
+    }
+}
+
+#[test]
+fn endpoints_precede_retry_and_do_not_starve_fix() {
+    let mut world = World::new(Setup {
+        has_binds: true,
+        has_canary: false,
+        ..CHART
+    });
+    world.change(Change::Edit(Rejected));
+    replace_backends_for_a_minute(&mut world);
+    world.change(Change::Edit(New));
+    replace_backends_for_a_minute(&mut world);
+    assert!(world.all_run(New));
+}
+
+#[test]
+fn draining_programs_load_endpoints_and_restart_once() {
+    for has_canary in [true, false] {
+        let mut world = World::new(Setup {
+            has_canary,
+            ..SLOW_DRAIN
+        });
+        world.change(Change::Secret);
+        replace_backends_for_a_minute(&mut world);
+        world.settle();
+        assert_eq!(world.log.restarts.len(), 3);
+    }
+}
+
+#[test]
+fn edit_after_drain_stops_at_canary_or_completes() {
+    let mut world = World::new(Setup {
+        reload: Reload::Restart,
+        ..SLOW_DRAIN
+    });
+    world.change(Change::Edit(Unhealthy));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(Unhealthy).len(), 1);
+    world.change(Change::Edit(New));
+    world.assert_settles(Complete, New);
+    assert_eq!(world.log.fewest_working, Some(2));
+}
+
+#[test]
+fn revert_during_drain_frees_slot() {
+    let mut world = World::new(Setup {
+        reload: Reload::Restart,
+        ..SLOW_DRAIN
+    });
+    world.change(Change::Edit(Unhealthy));
+    world.within(30, |it| !it.log.restarts.is_empty());
+    world.change(Change::Edit(Old));
+    world.assert_settles(Complete, Old);
+    assert!(world.log.selectors(Unhealthy).is_empty());
+    assert!(world.group().rows.values().all(|it| it.slot.is_none()));
+}
+
+#[test]
+fn member_that_awaits_restart_for_endpoints_is_pending() {
+    let mut world = World::new(Setup {
+        reload: Reload::Restart,
+        ..SLOW_DRAIN
+    });
+    world.replace_backends();
+    world.run(5);
+    let rows = &world.group().rows;
+    let waiting: Vec<_> = rows
+        .values()
+        .filter(|it| it.slot.is_none())
+        .map(|it| it.load)
+        .collect();
+    assert_eq!(waiting, [Load::Pending; 2]);
+    world.assert_settles(Complete, Old);
+    assert!(
+        world
+            .group()
+            .rows
+            .values()
+            .all(|it| it.load == Load::Loaded)
+    );
+}

@@ -1,0 +1,109 @@
+# shellcheck shell=bash disable=SC2154 # readme.sh and project.sh define the variables.
+# Tests the guides for a leader and a singleton worker with their own snippets, and no other setting. Sourced by
+# readme.sh.
+
+lease() { k get lease "kubesup.$instance.default" -o "jsonpath=$1"; } # TEMPLATE
+leader_name() { lease '{.spec.holderIdentity}' | cut -d / -f 1; }
+# Returns whether all Pods name the leader, and its Service selects only that Pod.
+routes_to_leader() {
+  local address
+  address=$(leader_address) && all_answer leader.example A "$address" &&
+    [ "$(k get endpointslices --selector=kubernetes.io/service-name=dns-leader -o 'jsonpath={..addresses[*]}')" = "$address" ] &&
+    answers "$(instance=dns-leader service_address)" leader.example A "$address"
+}
+
+# Discards the packets of each Pod's established connection to the API server. New connections work.
+drop_connections() {
+  local address port server
+  server=$(k config view --minify -o 'jsonpath={..server}')
+  for address in $(dns_pods '{.status.podIP}'); do
+    port=$(ss -Htn state established dst "$address" sport = ":${server##*:}" | sed -E 's/.*:([0-9]+) *$/\1/')
+    [ -n "$port" ] || fail "$address has no connection to the API server"
+    for port in $port; do
+      iptables --wait -I INPUT -p tcp -s "$address" --sport "$port" -j DROP
+      iptables --wait -I OUTPUT -p tcp -d "$address" --dport "$port" -j DROP
+    done
+  done
+}
+
+# Freezes the leader's program, and waits until another Pod is the leader and a condition holds.
+assert_hung_leader_is_replaced() { # CONDITION
+  local hung pid since
+  hung=$(leader_name)
+  pid=$(k logs "$hung" | sed -n 's/.*main process started, PID \([0-9]*\).*/\1/p' | tail -n 1)
+  k exec "$hung" -- sh -c "kill -STOP $pid"
+  since=$SECONDS
+  await "another Pod replaces the hung leader" 45 "leader_name | grep . | grep -vx $hung && $1"
+  pass "$suite: a hung leader is replaced after $((SECONDS - since)) s"
+}
+
+test_leader() {
+  local term pids page=docs/how-to/elect-a-leader.md
+  enter_project leader
+  run_lines "$(readme_lines 1,4)"
+  add_snippets $page
+  run_commands $page 1
+  grep -qF "$(leader_name)" output || fail "the last command does not name the leader: $(cat output)"
+
+  block $page yaml 2 | add_annotations
+  cp -r dns one-service
+  echo 'kubesup.dev/role: leader' | insert_after one-service/service.yaml '^  selector:' '    '
+  expect 1 "kubesup check -k one-service" 'second Service'
+  block $page yaml 3 >>dns/service.yaml
+  kubectl config set-context --current --user=node >/dev/null
+  run_commands $page 1
+  await "the second Service routes to the leader" 90 routes_to_leader
+  pids=$(dns_pids)
+  run_lines "$(readme_lines '6,$')"
+  assert_address app.example 192.0.2.2
+  expect 0 "kubesup leader transfer --service dns"
+  await "the second Service routes to the next leader" 90 routes_to_leader
+  [ "$(dns_pids)" = "$pids" ] || fail "the edit or the transfer restarted a program"
+  pass "leader: a second Service follows the leader, and every Pod gets an edit"
+
+  term=$(lease '{.spec.leaseTransitions}')
+  (
+    instance=dns-leader send_requests
+    drop_connections
+    # Measure until the transport has replaced its dead connection, and the watches have restarted.
+    sleep 40
+    assert_only_successes
+  )
+  [ "$(lease '{.spec.leaseTransitions}')" = "$term" ] || fail "dropped connections ended the term"
+  pass "leader: dropped connections to the API server cause no gap. $(count_requests)"
+
+  assert_hung_leader_is_replaced 'answers "$(instance=dns-leader service_address)" leader.example A "$(leader_address)"'
+  expect 0 "kubectl delete pod $(leader_name)"
+  await "the group has recovered" 90 routes_to_leader
+  expect 0 "kubectl delete -k dns"
+}
+
+# Prints the output of all workers in the order of time.
+worker_output() {
+  k logs --selector=app.kubernetes.io/name=worker --tail=-1 --timestamps | sort | sed -n 's/^[^ ]* worker //p' | xargs
+}
+await_output() { await "the workers have printed: $1" 90 "[ \"\$(worker_output)\" = '$1' ]"; } # OUTPUT
+
+test_worker() {
+  local instance=worker page=docs/how-to/run-a-singleton-worker.md
+  enter_project worker
+  run_lines "$(commands_of $page 1 | sed 's/--image busybox/--image unbound:node/')"
+  block $page yaml 1 | insert_after worker/deployment.yaml '^      annotations:' '        '
+  block $page handlebars 1 >worker/config/run.sh
+  block $page handlebars 2 >worker/hooks/health-check
+  sed -i 's|# \(- hooks/health-check\)|\1|' worker/kustomization.yaml
+  run_commands $page 2
+  await_output "started: orders"
+
+  echo 'queue = "mail"' >worker/values.toml
+  run_commands $page 2
+  await_output "started: orders stopped started: mail"
+  expect 0 "kubesup leader transfer --service worker"
+  await_output "started: orders stopped started: mail stopped started: mail"
+  pass "worker: after an edit and a transfer, a slow worker finishes before the next one starts"
+
+  # A leader that has not passed a check yet has more time.
+  run_commands $page 2
+  assert_hung_leader_is_replaced '[[ $(worker_output) == *"started: mail started: mail" ]]'
+  expect 0 "kubectl delete -k worker --wait=false"
+}
