@@ -237,13 +237,18 @@ fn unhealthy_haproxy_rolls_back_within_15_seconds() {
     edit(&namespace, "503");
     let edited = Instant::now();
     wait_status(503);
+    // The old and the new worker both accept connections during a reload, so a 200 alone does not prove a rollback.
+    let history = || kubesup.run_subcommand(&["history"]).stdout;
+    wait_until("the rollback begins", history, |it| {
+        it.contains("roll_back: ")
+    });
     wait_status(200);
 
     let took = edited.elapsed();
     assert!(took < Duration::from_secs(15), "{took:?}");
     kubesup.wait_ready();
     assert_eq!(kubesup.run_subcommand(&["status"]).code, Some(1));
-    let history = kubesup.run_subcommand(&["history"]).stdout;
+    let history = history();
     for text in ["changed to CRITICAL", "roll_back: ", "changed to OK"] {
         assert!(history.contains(text), "{text}: {history}");
     }
