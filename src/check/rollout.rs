@@ -127,13 +127,16 @@ fn undetected_hang(target: &Target<'_>) -> Option<Finding> {
         Some(HealthCheck::Tcp { .. } | HealthCheck::Udp { .. }) => false,
         None => target.package()?.hooks.contains_key(&Hook::HealthCheck),
     };
-    (target.settings.topology == Topology::Leader && !detects_hang).then(|| {
-let text = "no health check needs a response from the program, so a leader that hangs is never replaced";
-Finding::new(Rule::LeaderHealthCheck, text).with_setting(Key::Topology).with_suggestion(&[
-"kubesup.dev/health-check: http://:PORT/PATH     # or exec:COMMAND",
-"or use a health-check hook instead of that annotation",
-])
-})
+    if target.settings.topology != Topology::Leader || detects_hang {
+        return None;
+    }
+    let text = "no health check needs a response from the program, so a leader that hangs is never replaced";
+    let fix = [
+        "kubesup.dev/health-check: http://:PORT/PATH     # or exec:COMMAND",
+        "or use a health-check hook instead of that annotation",
+    ];
+    let finding = Finding::new(Rule::LeaderHealthCheck, text);
+    Some(finding.with_setting(Key::Topology).with_suggestion(&fix))
 }
 
 /// Warns if a running program can get an edit without both a check and a confirmed reload.
