@@ -1,6 +1,7 @@
 //! Tests that `kubesup rollout status --wait` succeeds only for changes that the programs have loaded.
 
 use k8s_openapi::api::core::v1::{Secret, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -249,6 +250,32 @@ fn wait_fails_while_bound_service_is_missing() {
     group.expect_journal(0, &["old", "new"]);
     group.namespace.put::<Service>(service);
     group.expect_status(SUCCESS);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_warns_about_bind_without_ready_endpoint() {
+    const WARNING: &str = "warning: bind pods has no ready endpoint";
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/bind"] = json!("pods:db,address:db:address");
+    group.grant(ALL_VERBS);
+    let service = json!({"metadata": {"name": "db"}, "spec": {"ports": [{"port": 1}]}});
+    group.namespace.put::<Service>(service);
+    group.start(1);
+    let outcome = group.wait("1m");
+    assert_outcome(&outcome, 0, WARNING);
+    assert!(!outcome.stdout.contains("bind address"), "{outcome:?}");
+
+    for ready in [false, true] {
+        group.namespace.put::<EndpointSlice>(json!({
+            "metadata": {"name": "db", "labels": {"kubernetes.io/service-name": "db"}},
+            "addressType": "IPv4", "ports": [{"port": 1}],
+            "endpoints": [{"addresses": ["10.2.0.1"], "conditions": {"ready": ready, "serving": ready}}],
+        }));
+        let outcome = group.wait("1m");
+        assert_outcome(&outcome, 0, SUCCESS);
+        assert_eq!(outcome.stdout.contains(WARNING), !ready, "{outcome:?}");
+    }
 }
 
 #[test]

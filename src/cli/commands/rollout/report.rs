@@ -52,6 +52,8 @@ pub(super) struct Details {
     /// The error that the program or its hook printed on the failed Pod.
     pub(super) program_error: Vec<String>,
     pub(super) unready: Option<UnreadyPod>,
+    /// The names of the binds whose Service has no serving endpoint.
+    pub(super) empty_binds: Vec<String>,
 }
 
 const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or DaemonSet that owns them, so edits do \
@@ -239,6 +241,12 @@ impl Report {
             Owner::Known(_) | Owner::Unknown => {}
         }
         warnings.extend(self.exceeded_deadline().map(|(_, message)| message));
+        for bind in &self.details.empty_binds {
+            warnings.push(format!(
+                "bind {bind} has no ready endpoint, so the configuration for its members may be untested; run this \
+                 command again when its Service has one"
+            ));
+        }
         let group = self.summary.group.as_ref();
         if group.is_some_and(|group| group.workload.is_none()) {
             warnings.push(NO_WORKLOAD.to_owned());

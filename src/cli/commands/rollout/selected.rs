@@ -170,9 +170,7 @@ impl<'a> SelectedGroup<'a> {
         names: &[String],
         owner: &Owner,
     ) -> Result<ConfigMapRevision, RolloutError> {
-        let settings = owner
-            .object()
-            .and_then(|object| PodSettings::of(object.pod.clone()).parsed());
+        let settings = template_settings(owner);
         let of_template = settings.map(|settings| rbac::names(&settings, ObjectKind::ConfigMap));
         let of_template = of_template.unwrap_or_default();
         let latest = self.rollout.read_config_maps(names).await;
@@ -195,6 +193,7 @@ impl<'a> SelectedGroup<'a> {
         if verdict == Verdict::Progressing {
             report.details.unready = self.unready_pod(report).await;
         }
+        report.details.empty_binds = self.empty_binds(&report.owner).await;
         let Some(group) = &report.summary.group else {
             return;
         };
@@ -235,6 +234,23 @@ impl<'a> SelectedGroup<'a> {
         }
     }
 
+    /// Returns the binds of the Pod template that list the endpoints of a Service, and have none that is serving.
+    async fn empty_binds(&self, owner: &Owner) -> Vec<String> {
+        let binds = template_settings(owner).into_iter().flat_map(|it| it.binds);
+        let mut names = Vec::new();
+        for bind in binds.filter(|bind| !bind.is_address) {
+            let client = self.target.client.clone();
+            let namespace = bind.namespace.as_ref().unwrap_or(&self.target.namespace);
+            let bound = GroupRollout::new(client, namespace, &bind.service, &bind.group);
+            if let Ok(members) = bound.read_peers().await
+                && !members.iter().any(|it| it.serving)
+            {
+                names.push(bind.name);
+            }
+        }
+        names
+    }
+
     /// Returns the newest Pod that is not ready, among those that the rollout waits for.
     pub(super) async fn unready_pod(&self, report: &Report) -> Option<UnreadyPod> {
         let waiting = report.summary.waiting.as_ref()?;
@@ -257,7 +273,7 @@ impl<'a> SelectedGroup<'a> {
             .filter(|(name, _)| !members.iter().any(|it| it.available && it.name == **name))
             .filter(|(name, _)| named.is_none_or(|pods| pods.contains(name)))
             .max_by_key(|(_, pod)| created(pod))?;
-        let settings = PodSettings::of(object.pod.clone()).parsed();
+        let settings = template_settings(&report.owner);
         let uses_secrets = settings
             .as_ref()
             .is_some_and(|it| !rbac::names(it, ObjectKind::Secret).is_empty())
@@ -352,6 +368,11 @@ impl<'a> SelectedGroup<'a> {
         target.namespace.clone_from(&self.target.namespace);
         Cluster::new(target).ok()
     }
+}
+
+/// Returns the settings of the workload's Pod template, unless they are unknown or invalid.
+fn template_settings(owner: &Owner) -> Option<Settings> {
+    PodSettings::of(owner.object()?.pod.clone()).parsed()
 }
 
 /// Returns the group of a workload. With `--wait`, retries while the API server is unavailable.
