@@ -179,8 +179,9 @@ fn maximum_size_immutable_config_map_loads_and_reloads() {
         || kubesup.read("config/app.conf"),
         |text| text == "second 9999 0\n",
     );
-    let report = kubesup.wait_readyz("[+]synced ok");
-    assert!(report.contains("[+]config ok"), "{report}");
+    // kubesup clears the error after it has written the files.
+    let report = kubesup.wait_readyz("[+]config ok");
+    assert!(report.contains("[+]synced ok"), "{report}");
 }
 
 #[test]

@@ -125,8 +125,13 @@ fn pre_stop_reason_distinguishes_scale_down_from_deletion() {
         "hooks/pre-stop",
         "#!/bin/sh\necho $KUBESUP_STOP_REASON > {{pkg.svc_var_path}}/reason\n",
     );
+    package.write("hooks/reconfigure", "#!/bin/sh\n");
+    let config_maps =
+        json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
+    let rules = [rule(), config_maps];
     for (replicas, expected) in [(1, "deletion\n"), (0, "scale-down\n")] {
-        let namespace = namespace(&[rule()], json!({"kubesup.dev/drain-delay": "1s"}));
+        let namespace = namespace(&rules, json!({"kubesup.dev/templates": "more"}));
+        namespace.config_map("more", json!({}));
         let mut kubesup = namespace.kubesup().package(package.path()).start();
         kubesup.wait_ready();
         let changes = || kubesup.get("/v1/status").1;
@@ -134,6 +139,13 @@ fn pre_stop_reason_distinguishes_scale_down_from_deletion() {
             status.contains("statefulsets")
         });
         scale(&namespace, replicas);
+        // The Pod's watch can overtake the StatefulSet's. An earlier template would start that watch itself.
+        namespace.config_map("more", json!({"count": "{{kube.replicas}}"}));
+        wait_until(
+            "the new count is seen",
+            || kubesup.read("config/count"),
+            |count| *count == replicas.to_string(),
+        );
         namespace.delete_gracefully::<Pod>(POD, 30);
         wait_until(
             "the deletion is seen",

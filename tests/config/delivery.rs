@@ -132,7 +132,9 @@ fn assert_prometheus_survives_edit_during_startup(has_check: bool) {
         |(output, now)| *now != pid || output.matches("Completed loading of config").count() > 1,
     );
     assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
-    let (_, config) = http_get(&port.address(), "/api/v1/status/config").expect("a response");
+    // Prometheus can reload before its API is ready.
+    let get = || http_get(&port.address(), "/api/v1/status/config").expect("a response");
+    let (_, config) = wait_until("the API is ready", get, |(status, _)| *status != 503);
     assert!(config.contains("text: edited"), "{config}");
 }
 

@@ -279,6 +279,8 @@ fn assert_outage_ends_with_v4(outage: Duration) {
     let builder =
         || with_cache(&namespace, kubesup(&namespace, &package)).env("DATABASE", &directory);
     let mut kubesup = builder().start();
+    // A revision can become stable before the program has read it.
+    wait_until("the first session", || read("sessions"), |it| it == "v1\n");
     for version in ["v1", "v2", "v3", "v4"] {
         edit(&namespace, version);
         wait_stage(&kubesup, version, "stable");

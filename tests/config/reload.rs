@@ -6,8 +6,10 @@ use std::net::{TcpListener, TcpStream};
 
 use serde_json::{Value, json};
 
+use crate::config::delivery::get_json;
 use crate::support::kubesup::{Builder, Kubesup, command, http_get};
 use crate::support::package::{RECONFIGURE, TestDir, demo_package};
+use crate::support::port::Port;
 use crate::support::{network, repository, wait_until};
 
 /// A program that prints its configuration at startup and on each SIGHUP. If SIGHUP also reaches its child, the child
@@ -319,9 +321,8 @@ fn edit_exporter(adapt: fn(&str) -> String, error: &str) {
     let exporter = network::programs().join("prometheus-blackbox-exporter");
 
     let manifest = std::fs::read_to_string(example.join("exporter.yaml")).expect("the example");
-    let free = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let port = free.local_addr().expect("an address").port();
-    drop(free);
+    let reserved = Port::reserve();
+    let port = reserved.number();
     let root = tempfile::tempdir().expect("a root");
     let config = root.path().join("svc/demo/config/blackbox.yml");
     let manifest = adapt(&manifest)
@@ -336,6 +337,7 @@ fn edit_exporter(adapt: fn(&str) -> String, error: &str) {
         .manifests(dir.path())
         .flag("--name", "demo")
         .flag("--reconfigure", &format!("http://:{port}/-/reload"))
+        .flag("--stability-window", "1s")
         .root(root)
         .command(&[
             &exporter.display().to_string(),
@@ -356,9 +358,16 @@ fn edit_exporter(adapt: fn(&str) -> String, error: &str) {
 
     dir.write("exporter.yaml", &manifest.replace(": 5s", ": 7s"));
     has("timeout: 7s");
+    // The second failed reload rolls back to the stable revision, and adds entries to the history.
+    wait_until(
+        "the edit is stable",
+        || get_json(&kubesup, "/v1/status")["revisions"].take(),
+        |revisions| revisions["stable"]["id"] == revisions["latest"]["id"],
+    );
     dir.write("exporter.yaml", &manifest.replace(": 5s", ": soon"));
     changes(&kubesup, "the error is recorded", |changes| {
-        changes[0]["result"].to_string().contains(error)
+        let mut changes = changes.as_array().into_iter().flatten();
+        changes.any(|change| change["result"].to_string().contains(error))
     });
     has("timeout: 7s");
     assert_eq!(kubesup.main_pid(), pid);

@@ -236,7 +236,11 @@ fn check_group_with_leader() {
         members.contains("3 ready") && members.contains("follower"),
         "{members}"
     );
-    let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
+    let status: Value = wait_until(
+        "the edit is applied",
+        || serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON"),
+        |it: &Value| it["revisions"]["applied"]["id"] == it["revisions"]["latest"]["id"],
+    );
     let revision = status["revisions"]["applied"]["id"].as_str();
     browser.wait_text("#members", revision.expect("a revision"));
     let watches = browser.text("#watches");

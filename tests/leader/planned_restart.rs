@@ -149,7 +149,13 @@ fn leader_restarts_last_and_steps_down_first() {
         .expect("a list")
         .push(read_config_maps());
     group.namespace.role(rules);
-    let members = group.members(2);
+    // `Group::members` waits for the latest entry, but `serves` follows after one second.
+    let members = [(0, "starts leads 1"), (1, "starts follows")].map(|(number, message)| {
+        group.pod(number);
+        let member = group.start(number);
+        group.wait_any(&member, message, |entry| entry.message == message);
+        member
+    });
     let mut journal = edit(&group, &members);
     // The promotion is concurrent with the drain.
     let promotion = journal

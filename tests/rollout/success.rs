@@ -215,6 +215,8 @@ fn wait_fails_while_endpoints_are_rejected() {
     group.extend_hook("check", "exit $(({{len svc.members}} - 1))");
     group.start(1);
     group.strangers = 1;
+    // The command succeeds until the member has reported the rejection.
+    group.expect_status("cannot update the files");
     assert_outcome(
         &group.wait("1m"),
         1,

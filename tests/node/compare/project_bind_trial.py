@@ -48,6 +48,9 @@ class ProjectBindTrial(ProjectTrial):
         replace_in(self._project / "config/nginx.conf", r"(?s)  server \{.*  \}\n", snippet("handlebars"))
         replace_in(self._manifest, "annotations:\n", "annotations:\n" + textwrap.indent(snippet("yaml"), 8 * " "))
         (self._project / "rbac.yaml").write_text(self._output_of("NODE_KUBESUP", "rbac", "-k", str(self._project)))
+        # If nginx starts without a backend, its first worker can respond with 502 after the next worker has succeeded.
+        query = ["get", "endpointslices", "--output=jsonpath={.items[*].endpoints[*].conditions.ready}"]
+        self.wait_until("each backend is ready", lambda: self.kubectl(*query).split() == ["true"] * len(BACKENDS))
         self.kubectl("apply", "--validate=false", f"--kustomize={self._project}")
         self._edit = "web"
         self.start_load()
