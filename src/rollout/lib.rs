@@ -39,7 +39,8 @@
 //! 6. **A member that worked before it received the edit can fail it**, until the rollout has ended. A Pod that stays
 //!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
 //!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`,
-//!    unless it rejects the edit or a healthy program exits with it.
+//!    unless it rejects the edit or a healthy program exits with it. A rejected bind also fails the edit, but then
+//!    every member returns with a slot.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
 //!    refused also gets another canary after a Secret changes. So does any edit if the previous Secret has broken a

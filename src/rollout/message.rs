@@ -95,6 +95,8 @@ pub struct Local {
     pub load: Load,
     /// The reason for [`Load::Rejected`]. It is stored in a ConfigMap, so it must not contain private text.
     pub rejection: Option<Rejection>,
+    /// Whether a template or the check rejects the latest data of a bind, with the revision on disk.
+    pub rejects_bind: bool,
     /// The progress of a change to the Secrets or the watched files.
     pub secrets: SecretProgress,
     /// The number of changes to the Secrets and the watched files that this container has observed.

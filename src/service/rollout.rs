@@ -354,6 +354,7 @@ impl Rollout {
             secrets_id: latest.secrets,
             load,
             rejection,
+            rejects_bind: !configuration.rejected_binds().is_empty(),
             secrets,
             secret_changes,
             progress: progress.map(|(attempt, report)| (*attempt, to_progress(report))),

@@ -161,7 +161,7 @@ impl Group {
         self
     }
 
-    fn set_patterns(&self, file: &str, patterns: &[&str]) {
+    pub fn set_patterns(&self, file: &str, patterns: &[&str]) {
         let lines: Vec<_> = patterns.iter().map(|it| format!("{it}\n")).collect();
         let path = |name| self.journals.path().join(name);
         std::fs::write(path("next"), lines.concat()).expect("a file");

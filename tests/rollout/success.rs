@@ -39,6 +39,15 @@ impl Group {
         assert_outcome(&self.wait("3m"), 0, SUCCESS);
     }
 
+    /// Gives the Service `db` one endpoint.
+    fn put_bound_endpoint(&self, ready: bool) {
+        self.namespace.put::<EndpointSlice>(json!({
+            "metadata": {"name": "db", "labels": {"kubernetes.io/service-name": "db"}},
+            "addressType": "IPv4", "ports": [{"port": 1}],
+            "endpoints": [{"addresses": ["10.2.0.1"], "conditions": {"ready": ready, "serving": ready}}],
+        }));
+    }
+
     /// Adds `demo-1`, which must become ready with an older revision, and report that.
     fn expect_fallback(&mut self) {
         self.add(1);
@@ -269,15 +278,77 @@ fn wait_warns_about_bind_without_ready_endpoint() {
     assert!(!outcome.stdout.contains("bind address"), "{outcome:?}");
 
     for ready in [false, true] {
-        group.namespace.put::<EndpointSlice>(json!({
-            "metadata": {"name": "db", "labels": {"kubernetes.io/service-name": "db"}},
-            "addressType": "IPv4", "ports": [{"port": 1}],
-            "endpoints": [{"addresses": ["10.2.0.1"], "conditions": {"ready": ready, "serving": ready}}],
-        }));
+        group.put_bound_endpoint(ready);
         let outcome = group.wait("1m");
         assert_outcome(&outcome, 0, SUCCESS);
         assert_eq!(outcome.stdout.contains(WARNING), !ready, "{outcome:?}");
     }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn edit_that_breaks_returning_bind_is_rolled_back() {
+    let mut group = group_with_loaded_edit(
+        2,
+        "{{#if bind.db}}test {{cfg.greeting}} != new || exit 1{{/if}}",
+    );
+    group.set_patterns("hold", &["reconfigure old *"]);
+    group.put_bound_endpoint(true);
+    let files = |group: &Group| [0, 1].map(|it| group.kubesup(it).read("config/greeting"));
+    group.until("a member rolls back", files, |it| *it != ["new\n"; 2]);
+    // A simultaneous rollback could restart every program.
+    let other = u8::from(files(&group)[0] == "old\n");
+    group.expect_log(other, "bind db keeps its previous data");
+    group.expect_status("the check hook exited");
+    assert_eq!(group.kubesup(other).read("config/greeting"), "new\n");
+    group.release();
+    group.until(
+        "the files have the endpoint",
+        |group| group.kubesup(0).read("config/bind"),
+        |text| text == "10.2.0.1",
+    );
+    assert_outcome(&group.wait("1m"), 1, "the check hook exited");
+    group.settle("Failed", "old");
+    group.expect_start(2, "old");
+    assert_eq!(group.loads("new"), 2);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn edit_is_retried_after_invalid_bind_recovers() {
+    let mut group = group_with_loaded_edit(1, "{{#eachAlive bind.db.members}}exit 1{{/eachAlive}}");
+    group.put_bound_endpoint(true);
+    group.expect_journal(0, &["old", "new", "old"]);
+    group.until(
+        "the stable revision rejects the bind too",
+        Group::state,
+        |state| {
+            let mut rows = state["rows"].as_array().into_iter().flatten();
+            rows.any(|it| it["row"]["load"]["rejected"] == state["stable"])
+        },
+    );
+    assert_eq!(group.kubesup(0).read("config/bind"), "");
+    group.put_bound_endpoint(false);
+    group.expect_journal(0, &["old", "new", "old", "new"]);
+}
+
+/// Returns a group with the empty bind `db`, whose members are in a stability window of the edit `new`.
+fn group_with_loaded_edit(members: u8, check: &str) -> Group {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/bind"] = json!("db:db");
+    group.annotations["kubesup.dev/stability-window"] = json!("15s");
+    group.grant(ALL_VERBS);
+    let service = json!({"metadata": {"name": "db"}, "spec": {"ports": [{"port": 1}]}});
+    group.namespace.put::<Service>(service);
+    let template = "{{#eachAlive bind.db.members}}{{sys.ip}}{{/eachAlive}}";
+    group.package.write("config/bind", template);
+    group.extend_hook("check", check);
+    group.start(members);
+    group.edit("new");
+    for number in 0..members {
+        group.expect_journal(number, &["old", "new"]);
+    }
+    group
 }
 
 #[test]

@@ -33,6 +33,10 @@ impl Member {
             };
             self.remember(revision, cause, &reason);
         }
+        // Every member gets this error together, and its program still works, so each returns with a slot.
+        if let Some((revision, reason)) = self.bind_error() {
+            self.remember(revision, Cause::Rejected, &reason);
+        }
         if self.prevents_start() {
             self.failed_start = self.attempted();
         }
@@ -113,6 +117,16 @@ impl Member {
             _ if self.readiness_deadline()? <= now => Some((Cause::Health, UNREADY)),
             _ => None,
         }
+    }
+
+    /// Returns an edit that this member can still fail, and the error of a bind that is invalid with it.
+    ///
+    /// No new Pod could start with that edit, which may have passed its check only because the bind was empty.
+    fn bind_error(&self) -> Option<(ConfigMapRevisionId, String)> {
+        let (revision, rejection) = (self.attempted()?, self.local.rejection.as_ref()?);
+        let is_invalid = self.local.rejects_bind && self.written() == Some(revision);
+        let counts = is_invalid && self.can_fail_target() && !self.is_exempt(revision);
+        counts.then(|| (revision, rejection.reason.clone()))
     }
 
     /// Returns when a Pod that is not ready with the attempted revision has failed.
