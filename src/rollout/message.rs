@@ -75,6 +75,10 @@ pub enum Input {
 
 /// The status of the local service. Each report replaces the previous report.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Local {
     /// The latest revision, after the debounce period and whether or not it is valid. `None` until the watches have
     /// synced. In a group, also `None` while a required ConfigMap does not exist.
