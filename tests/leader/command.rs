@@ -58,16 +58,11 @@ fn show_and_transfer_work_inside_and_outside_pod() {
             "{line}: {shown:?}"
         );
     }
-    let as_json = |flag: &str| {
-        let shown = outside(&namespace, &["show", "--service", "demo", flag, "json"]);
-        serde_json::from_str::<Value>(&shown.stdout).expect("JSON")
-    };
-    let json = as_json("--output");
-    let before = as_json("--format");
-    assert_eq!(
-        json["leader"], before["leader"],
-        "--format is an alias of --output"
+    let shown = outside(
+        &namespace,
+        &["show", "--service", "demo", "--output", "json"],
     );
+    let json: Value = serde_json::from_str(&shown.stdout).expect("JSON");
     assert_eq!(json["leader"]["pod"], "demo-0", "{json}");
     assert_eq!(json["term"], 1, "{json}");
     let wide = outside(&namespace, &["show", "--service", "demo", "-o", "wide"]);

@@ -64,9 +64,6 @@ pub(in crate::commands) enum LeaderCommand {
         /// Output format
         #[arg(short, long, value_name = "FORMAT", default_value = "table")]
         output: Output,
-        // The previous name of `--output`.
-        #[arg(long, hide = true, value_parser = ["text", "json"], conflicts_with = "output")]
-        format: Option<String>,
         #[command(flatten)]
         flags: LeaseFlags,
     },
@@ -97,14 +94,7 @@ pub(in crate::commands) struct LeaseFlags {
 impl LeaderCommand {
     pub(in crate::commands) fn into_arguments(self) -> Arguments {
         let (action, flags) = match self {
-            Self::Show {
-                output,
-                format,
-                flags,
-            } => match format.as_deref() {
-                Some("json") => (Action::Show(Output::Json), flags),
-                _ => (Action::Show(output), flags),
-            },
+            Self::Show { output, flags } => (Action::Show(output), flags),
             Self::Transfer { to, timeout, flags } => (Action::Transfer { to, timeout }, flags),
         };
         Arguments {
