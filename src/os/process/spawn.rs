@@ -307,53 +307,15 @@ impl Child {
     }
 }
 
-/// A spawned child that is not yet registered in the process table.
-pub(super) struct Spawned {
-    pub(super) pid: i32,
-    copying: Copying,
-    tails: Tails,
-    /// Canceled when the output must stop waiting for a slow reader.
-    late: CancellationToken,
-    end: Option<Receiver>,
-}
-
-impl Spawned {
-    pub(super) fn into_child(
-        self,
-        exit: oneshot::Receiver<ExitStatus>,
-        processes: Processes,
-    ) -> Child {
-        let Spawned {
-            pid,
-            copying,
-            tails,
-            late,
-            end,
-        } = self;
-        Child {
-            pid,
-            exit,
-            copying,
-            tails,
-            killed: CancellationToken::new(),
-            late,
-            end,
-            processes,
-        }
-    }
-}
-
 impl Processes {
     /// Spawns a child and registers it in the table without yielding.
     pub fn spawn(&self, command: &ProcessSpec) -> Result<Child, SpawnError> {
-        let spawned = spawn(command)?;
-        let exit = self.adopt(spawned.pid, command.group_role);
-        Ok(spawned.into_child(exit, self.clone()))
+        spawn(command, self)
     }
 }
 
-/// Spawns the child and creates the futures that copy its output.
-fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
+/// Spawns and registers the child, and creates the futures that copy its output.
+fn spawn(command: &ProcessSpec, processes: &Processes) -> Result<Child, SpawnError> {
     let system = |source: io::Error| SpawnError::System {
         program: command.program.clone(),
         source,
@@ -419,12 +381,15 @@ fn spawn(command: &ProcessSpec) -> Result<Spawned, SpawnError> {
     if command.output == OutputMode::Terminal {
         terminal::hand_over(pid);
     }
-    Ok(Spawned {
+    Ok(Child {
         pid,
+        exit: processes.adopt(pid, command.group_role),
         copying: Copying(Box::pin(copying)),
         tails,
+        killed: CancellationToken::new(),
         late,
         end: open_pidfd(pid),
+        processes: processes.clone(),
     })
 }
 
