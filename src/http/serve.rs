@@ -258,10 +258,12 @@ async fn run_connection(
         let _ = stream.set_nodelay(true);
         set_stall_timeout(stream);
     }
-    let connection = Iterations {
-        slot: Arc::clone(&slot),
-        connection: Box::pin(connection(http, stream, tls, service)),
-    };
+    let mut connection = Box::pin(connection(http, stream, tls, service));
+    // Start a new iteration each time the connection is polled.
+    let connection = poll_fn(|context| {
+        slot.start_iteration();
+        connection.as_mut().poll(context)
+    });
     // Ignore connection errors, which clients cause.
     let _ = Abortable::new(connection, registration).await;
     slot
@@ -296,21 +298,6 @@ pub(super) fn set_stall_timeout(stream: &TcpStream) {
     let millis = u32::try_from(WRITE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     // If the option is unsupported, the write timeout still applies.
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
-}
-
-/// Starts a new iteration for a connection each time the connection is polled.
-struct Iterations<F> {
-    slot: Arc<Slot>,
-    connection: Pin<Box<F>>,
-}
-
-impl<F: Future> Future for Iterations<F> {
-    type Output = F::Output;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        self.slot.start_iteration();
-        self.connection.as_mut().poll(context)
-    }
 }
 
 /// Where a connection comes from.
