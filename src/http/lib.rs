@@ -42,7 +42,7 @@ use host::AllowedHosts;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_settings::Listen;
-use responses::{Responses, Sources};
+use responses::Responses;
 pub use serve::{serve, serve_control_socket};
 use status::Watches;
 use telemetry::MeteredRouter;
@@ -100,13 +100,14 @@ fn port_hint(source: &io::Error) -> &'static str {
 impl Gateway {
     /// Builds the router for a TCP listener at `at`.
     fn into_parts(
-        self,
+        mut self,
         at: Option<SocketAddr>,
         limits: ConnectionLimits,
     ) -> (MeteredRouter, Option<Tls>) {
         let hosts = at.and_then(AllowedHosts::of);
         let access = self.access.clone().map(Arc::new);
-        let (responses, tls) = self.responses(access.clone(), limits);
+        let tls = self.tls.take();
+        let responses = Arc::new(Responses::new(self, access.clone(), limits));
         (routes::router(responses, access, hosts), tls)
     }
 
@@ -116,28 +117,12 @@ impl Gateway {
         control_requests: mpsc::Sender<ControlMessage>,
         limits: ConnectionLimits,
     ) -> MeteredRouter {
-        let (responses, _) = self.responses(None, limits);
+        let responses = Arc::new(Responses::new(self, None, limits));
         let mut counted = routes::router(Arc::clone(&responses), None, None);
         counted.router = counted
             .router
             .merge(control::routes(responses, control_requests));
         counted
-    }
-
-    fn responses(
-        self,
-        access: Option<Arc<Access>>,
-        limits: ConnectionLimits,
-    ) -> (Arc<Responses>, Option<Tls>) {
-        let responses = Responses::new(Sources {
-            snapshots: self.snapshots,
-            metrics: self.metrics,
-            watches: self.watches,
-            redaction: self.redaction,
-            access,
-            limits,
-        });
-        (Arc::new(responses), self.tls)
     }
 }
 

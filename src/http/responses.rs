@@ -12,7 +12,6 @@ use kubesup_service::snapshot::{CurrentConfig, Snapshot};
 use kubesup_settings::private::Audience;
 use tokio::sync::watch;
 
-use super::Redaction;
 use super::auth::{Access, Detail};
 use super::census::Census;
 use super::connection_limit::ConnectionLimits;
@@ -24,18 +23,7 @@ use super::response_cache::CachedResponse;
 use super::services::Item;
 use super::status::{self, Watches};
 use super::stream::Streams;
-use super::telemetry;
-
-/// The data sources for responses.
-#[derive(Debug)]
-pub(super) struct Sources {
-    pub(super) snapshots: watch::Receiver<Snapshot>,
-    pub(super) metrics: Metrics,
-    pub(super) watches: Watches,
-    pub(super) redaction: Redaction,
-    pub(super) access: Option<Arc<Access>>,
-    pub(super) limits: ConnectionLimits,
-}
+use super::{Gateway, Redaction, telemetry};
 
 /// Builds responses from the latest snapshot.
 #[derive(Debug)]
@@ -111,14 +99,18 @@ impl Document {
 }
 
 impl Responses {
-    pub(super) fn new(sources: Sources) -> Self {
+    pub(super) fn new(
+        gateway: Gateway,
+        access: Option<Arc<Access>>,
+        limits: ConnectionLimits,
+    ) -> Self {
         Responses {
-            snapshots: sources.snapshots.clone(),
-            streams: Streams::new(sources.snapshots, sources.metrics.clone(), sources.limits),
-            metrics: sources.metrics,
-            watches: sources.watches,
-            redaction: sources.redaction,
-            access: sources.access,
+            snapshots: gateway.snapshots.clone(),
+            streams: Streams::new(gateway.snapshots, gateway.metrics.clone(), limits),
+            metrics: gateway.metrics,
+            watches: gateway.watches,
+            redaction: gateway.redaction,
+            access,
             started_at: u64::try_from(clock::wall().as_second()).unwrap_or_default(),
             cache: Mutex::default(),
         }
