@@ -13,7 +13,7 @@ use kubesup_election::{
 };
 use kubesup_service::snapshot::Snapshot;
 use kubesup_service::{LeaseEvent, LeaseRequest, LeaseSnapshot};
-use kubesup_state::rbac::{LEASE_WRITES, Need, Rule};
+use kubesup_state::rbac::{LEASE_WRITES, Rule};
 use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchKey, WatchUpdate};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, warn};
@@ -316,13 +316,7 @@ impl Task {
     /// Schedules a check of the write permission, which a follower would not otherwise exercise.
     fn schedule_permission_check(&mut self) {
         let (client, namespace) = (self.client.clone(), self.namespace.clone());
-        let rule = Rule {
-            permission: LEASE_WRITES,
-            namespace: None,
-            names: vec![self.config.lease.clone()],
-            purpose: "",
-            need: Need::Required,
-        };
+        let rule = Rule::required(LEASE_WRITES, vec![self.config.lease.clone()], "");
         let after = PERMISSION_CHECK_LEASES * self.config.times.lease_duration;
         self.permission_check = Some(Box::pin(async move {
             tokio::time::sleep(after).await;

@@ -4,7 +4,7 @@
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Client;
 use kubesup_settings::is_of_other_group;
-use kubesup_state::rbac::{LEASES, Need, Permission, Rule};
+use kubesup_state::rbac::{LEASES, Permission, Rule};
 use tracing::warn;
 
 use super::access;
@@ -12,16 +12,11 @@ use super::sanitize::sanitize;
 
 /// Logs a warning if another group has a Lease for the same Service as `own_lease`.
 pub(super) async fn warn_if_shared(client: Client, namespace: String, own_lease: String) {
-    let all = Rule {
-        permission: Permission {
-            verbs: &["list"],
-            ..LEASES
-        },
-        namespace: None,
-        names: Vec::new(),
-        purpose: "",
-        need: Need::Optional,
+    let list = Permission {
+        verbs: &["list"],
+        ..LEASES
     };
+    let all = Rule::required(list, Vec::new(), "");
     // Check the permission first, because a denied request could trigger an audit log alert.
     let denied = access::denied(&client, &namespace, &all).await;
     if !denied.is_ok_and(|denied| denied.is_empty()) {

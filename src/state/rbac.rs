@@ -1,11 +1,13 @@
 //! Lists the API permissions that kubesup uses, and selects the RBAC rules that a set of settings requires.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use kubesup_rollout::{WorkloadKind, WorkloadRef};
 pub use kubesup_settings::lease_name;
 use kubesup_settings::{Bind, ObjectKind, Settings, Topology};
+
+use crate::References;
 
 /// A permission for a kind of API call. Functions that make the call declare the permission in their docs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -193,6 +195,17 @@ pub enum Need {
 }
 
 impl Rule {
+    /// Returns a required rule for the Pod's namespace.
+    pub fn required(permission: Permission, names: Vec<String>, purpose: &'static str) -> Rule {
+        Rule {
+            permission,
+            namespace: None,
+            names,
+            purpose,
+            need: Need::Required,
+        }
+    }
+
     /// Describes the rule for messages, for example `list, watch on configmaps demo-config`.
     pub fn text(&self) -> String {
         let resource = self.permission.qualified();
@@ -213,13 +226,7 @@ impl Rule {
 
 /// Returns the minimal rules for these settings. `owner` is the workload that owns the Pod.
 pub fn rules(settings: &Settings, owner: Option<&WorkloadRef>) -> Vec<Rule> {
-    let rule = |permission, names, purpose| Rule {
-        permission,
-        namespace: None,
-        names,
-        purpose,
-        need: Need::Required,
-    };
+    let rule = Rule::required;
     let mut rules = vec![
         rule(
             PODS,
@@ -283,13 +290,11 @@ pub fn rules(settings: &Settings, owner: Option<&WorkloadRef>) -> Vec<Rule> {
 
 /// Returns the rule for a Pod that needs the replica count of the StatefulSet with this name.
 pub fn stateful_set(name: String) -> Rule {
-    Rule {
-        permission: STATEFUL_SETS,
-        namespace: None,
-        names: vec![name],
-        purpose: "reading the replica count for kube.replicas, min-members or the pre-stop hook",
-        need: Need::Required,
-    }
+    Rule::required(
+        STATEFUL_SETS,
+        vec![name],
+        "reading the replica count for kube.replicas, min-members or the pre-stop hook",
+    )
 }
 
 /// Returns the rules for bound Services, grouped by namespace.
@@ -298,21 +303,9 @@ fn binds(settings: &Settings) -> Vec<Rule> {
     for bind in &settings.binds {
         binds.entry(bind.namespace.clone()).or_default().push(bind);
     }
-    let deduplicate = |names: Vec<String>| {
-        let mut all = Vec::new();
-        for name in names {
-            if !all.contains(&name) {
-                all.push(name);
-            }
-        }
-        all
-    };
     let rule = |permission, namespace: &Option<String>, names, purpose| Rule {
-        permission,
         namespace: namespace.clone(),
-        names,
-        purpose,
-        need: Need::Required,
+        ..Rule::required(permission, names, purpose)
     };
     binds
         .into_iter()
@@ -356,29 +349,15 @@ fn binds(settings: &Settings) -> Vec<Rule> {
 
 /// Returns the names of the referenced objects of this kind, in order and without duplicates.
 pub fn names(settings: &Settings, kind: ObjectKind) -> Vec<String> {
-    let files = settings
-        .files
-        .iter()
-        .filter(|files| files.kind == kind)
-        .map(|files| &files.object);
-    let env = settings
-        .env
-        .iter()
-        .filter(|env| env.kind == kind)
-        .map(|env| &env.object);
-    let live: Vec<_> = match kind {
-        ObjectKind::Secret => settings.secrets.iter().collect(),
-        ObjectKind::ConfigMap => {
-            let all = [&settings.config, &settings.hooks, &settings.templates];
-            all.into_iter().flatten().collect()
-        }
-    };
-    let mut names: Vec<String> = Vec::new();
-    for object in live.into_iter().chain(files).chain(env) {
-        if !names.contains(&object.name) {
-            names.push(object.name.clone());
-        }
-    }
+    let references = References::of(settings);
+    let objects = references.iter().filter(|(_, of, _)| *of == kind);
+    deduplicate(objects.map(|(.., object)| object.name.clone()).collect())
+}
+
+/// Keeps the first occurrence of each name.
+fn deduplicate(mut names: Vec<String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(name.clone()));
     names
 }
 
