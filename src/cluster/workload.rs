@@ -11,7 +11,7 @@ use kube::{Api, Client};
 use kubesup_rollout::{ErrorKind, Owner, RolloutError, WorkloadKind, WorkloadRef};
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_state::{
-    Delta, PodIdentity, TypedDelta, WatchError, WatchErrorKind, WatchKey, WatchUpdate, rbac,
+    PodIdentity, TypedDelta, WatchError, WatchErrorKind, WatchKey, WatchUpdate, rbac,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -152,9 +152,9 @@ impl Workloads {
         previous: Option<&Owner>,
     ) -> Owner {
         let object = match change {
-            TypedDelta::Deployments(delta) => current(delta),
-            TypedDelta::StatefulSets(delta) => current(delta),
-            TypedDelta::DaemonSets(delta) => current(delta),
+            TypedDelta::Deployments(delta) => delta.into_current().map(WorkloadObject::from),
+            TypedDelta::StatefulSets(delta) => delta.into_current().map(WorkloadObject::from),
+            TypedDelta::DaemonSets(delta) => delta.into_current().map(WorkloadObject::from),
             _ => None,
         };
         match object {
@@ -221,15 +221,6 @@ impl Workloads {
 pub fn argument(reference: &WorkloadRef) -> String {
     let kind = format!("{:?}", reference.kind).to_lowercase();
     format!("{kind}/{}", sanitize(&reference.name))
-}
-
-/// Returns the object after a change of a watch by name, or `None` if the object does not exist.
-fn current<K: Into<WorkloadObject>>(delta: Delta<K>) -> Option<WorkloadObject> {
-    match delta {
-        Delta::Reset(all) => all.into_iter().next().map(Into::into),
-        Delta::Apply(object) => Some((*object).into()),
-        Delta::Delete(_) => None,
-    }
 }
 
 /// Returns the owner after a watch error, or `None` if the reported owner remains in effect.

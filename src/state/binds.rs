@@ -181,13 +181,9 @@ impl BindStore {
     }
 
     /// Applies a change to the Lease of a bound group.
-    pub(super) fn apply_lease(&mut self, watch: WatchKey, delta: &Delta<Lease>) {
-        let lease = match delta {
-            Delta::Reset(all) => all.first(),
-            Delta::Apply(lease) => Some(lease.as_ref()),
-            Delta::Delete(_) => None,
-        };
-        let leader = lease.map_or(BoundLeader::NoElection, leader);
+    pub(super) fn apply_lease(&mut self, watch: WatchKey, delta: Delta<Lease>) {
+        let lease = delta.into_current();
+        let leader = lease.as_ref().map_or(BoundLeader::NoElection, leader);
         self.leaders.insert(watch, leader);
     }
 
@@ -216,11 +212,7 @@ impl BindStore {
 
     /// Applies a change to a bound Service.
     pub(super) fn apply_service(&mut self, watch: WatchKey, delta: Delta<Service>) {
-        let seen = match &delta {
-            Delta::Reset(all) => all.first().map(service_info),
-            Delta::Apply(service) => Some(service_info(service)),
-            Delta::Delete(_) => None,
-        };
+        let seen = delta.into_current().as_ref().map(service_info);
         self.services.insert(watch, seen);
     }
 

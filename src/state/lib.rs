@@ -61,6 +61,17 @@ pub enum Delta<K> {
     Delete(Box<K>),
 }
 
+impl<K> Delta<K> {
+    /// Returns the object after a change of a watch by name, or `None` if the object does not exist.
+    pub fn into_current(self) -> Option<K> {
+        match self {
+            Delta::Reset(all) => all.into_iter().next(),
+            Delta::Apply(object) => Some(*object),
+            Delta::Delete(_) => None,
+        }
+    }
+}
+
 /// A [`Delta`] for any watched resource type.
 #[derive(Debug, Clone, PartialEq)]
 pub enum TypedDelta {

@@ -285,7 +285,7 @@ fn bound_group_leader_is_lease_holder() {
             Delta::Apply(value) => Delta::Apply(Box::new(lease(*value))),
             Delta::Delete(value) => Delta::Delete(Box::new(lease(*value))),
         };
-        bound.apply_lease(lease_of_pg(), &delta);
+        bound.apply_lease(lease_of_pg(), delta);
         db_group(&bound).leader
     };
     let held = |holder: Value| Box::new(json!({"spec": {"holderIdentity": holder}}));
@@ -325,14 +325,14 @@ fn unreadable_lease_is_unknown_until_first_read() {
         groups["db"].leader.clone()
     };
     assert_eq!(leader(&bound), BoundLeader::Unknown);
-    bound.apply_lease(lease_of_pg(), &Delta::Reset(vec![Lease::default()]));
+    bound.apply_lease(lease_of_pg(), Delta::Reset(vec![Lease::default()]));
     assert_eq!(leader(&bound), BoundLeader::Vacant);
 }
 
 #[test]
 fn discards_data_of_removed_watches() {
     let mut bound = bound();
-    bound.apply_lease(lease_of_pg(), &Delta::Reset(vec![]));
+    bound.apply_lease(lease_of_pg(), Delta::Reset(vec![]));
     bound.retain(&BindStore::desired_watches(&binds(&["db:other"]), "shop"));
     assert!(bound.slices.is_empty() && bound.services.is_empty() && bound.leaders.is_empty());
 }

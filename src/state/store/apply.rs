@@ -28,11 +28,7 @@ impl Store {
                 apply_named(self.secrets.entry(name).or_default(), delta, secret_content);
             }
             (WatchKey::StatefulSet { .. }, TypedDelta::StatefulSets(delta)) => {
-                let replicas = match &delta {
-                    Delta::Reset(all) => all.first().map(Replicas::of),
-                    Delta::Apply(set) => Some(Replicas::of(set)),
-                    Delta::Delete(_) => None,
-                };
+                let replicas = delta.into_current().as_ref().map(Replicas::of);
                 // Keep the last count, because `kubectl delete --cascade=orphan` leaves the Pods running.
                 self.replicas = match (replicas, self.replicas) {
                     (Some(replicas), _) | (None, replicas @ Replicas::Known { .. }) => replicas,
@@ -46,7 +42,7 @@ impl Store {
                 self.bound.apply_service(watch, delta);
             }
             (watch @ WatchKey::BoundLease { .. }, TypedDelta::Leases(delta)) => {
-                self.bound.apply_lease(watch, &delta);
+                self.bound.apply_lease(watch, delta);
             }
             // The elector and the rollout protocol handle these watches.
             (WatchKey::Lease { .. } | WatchKey::RolloutState { .. } | WatchKey::Workload(_), _) => {
@@ -164,12 +160,8 @@ fn apply_named<K: Metadata<Ty = ObjectMeta>>(
     delta: Delta<K>,
     content: impl Fn(&K) -> Content,
 ) {
-    match delta {
-        Delta::Reset(all) => match all.first() {
-            Some(object) => watched.update(content(object), object.metadata()),
-            None => watched.mark_deleted(),
-        },
-        Delta::Apply(object) => watched.update(content(&object), object.metadata()),
-        Delta::Delete(_) => watched.mark_deleted(),
+    match delta.into_current() {
+        Some(object) => watched.update(content(&object), object.metadata()),
+        None => watched.mark_deleted(),
     }
 }
