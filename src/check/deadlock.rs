@@ -2,7 +2,6 @@
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Container, Probe};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubesup_settings::{Key, Listen};
 use kubesup_state::{Replicas, pod};
 
@@ -48,25 +47,13 @@ fn probes(target: &Target<'_>) -> Vec<Finding> {
 /// Returns the path if the probe requests one of kubesup's [`BLOCKING_PATHS`].
 fn blocking_path<'a>(probe: &'a Probe, container: &Container, listen: Listen) -> Option<&'a str> {
     let request = probe.http_get.as_ref()?;
-    let port = match &request.port {
-        IntOrString::Int(number) => *number,
-        IntOrString::String(name) => {
-            let mut ports = container.ports.iter().flatten();
-            ports
-                .find(|port| port.name.as_ref() == Some(name))?
-                .container_port
-        }
-    };
-    let kubesup_port = match listen {
-        Listen::Any(port) => port,
-        Listen::At(address) => address.port(),
-    };
+    let port = pod::probes::port(probe, container)?;
     let path = request.path.as_deref()?.split('?').next()?;
     let is_blocking = BLOCKING_PATHS.iter().any(|blocking| {
         let rest = path.strip_prefix(blocking);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     });
-    (port == i32::from(kubesup_port) && is_blocking).then_some(path)
+    (port == listen.port() && is_blocking).then_some(path)
 }
 
 /// Checks that the group can reach `min-members`.

@@ -13,7 +13,6 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::StatusCode;
 use k8s_openapi::api::core::v1::{Container, Pod, Service};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::{ListParams, LogParams};
 use kube::client::UpgradeConnectionError;
 use kube::{Api, Client};
@@ -301,22 +300,11 @@ fn port_of(container: &Container) -> Option<u16> {
         &container.liveness_probe,
         &container.startup_probe,
     ];
-    let probe_port = probes.into_iter().flatten().find_map(|probe| {
-        let get = probe.http_get.as_ref()?;
-        let path = get.path.as_deref().unwrap_or_default();
-        let is_ours = path.starts_with("/readyz") || path.starts_with("/livez");
-        is_ours.then_some(&get.port)
+    let probe = probes.into_iter().flatten().find(|probe| {
+        let path = probe.http_get.as_ref().and_then(|get| get.path.as_deref());
+        path.is_some_and(|path| path.starts_with("/readyz") || path.starts_with("/livez"))
     })?;
-    let number = match probe_port {
-        IntOrString::Int(number) => *number,
-        IntOrString::String(name) => {
-            let mut ports = container.ports.iter().flatten();
-            ports
-                .find(|port| port.name.as_deref() == Some(name))?
-                .container_port
-        }
-    };
-    u16::try_from(number).ok()
+    kubesup_state::pod::probes::port(probe, container)
 }
 
 fn phase(pod: &Pod) -> Option<&str> {

@@ -137,6 +137,16 @@ pub enum Listen {
     At(SocketAddr),
 }
 
+impl Listen {
+    /// Returns the port number.
+    pub fn port(self) -> u16 {
+        match self {
+            Listen::Any(port) => port,
+            Listen::At(address) => address.port(),
+        }
+    }
+}
+
 /// PEM files for HTTPS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsFiles {

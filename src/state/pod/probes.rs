@@ -63,11 +63,7 @@ impl ProbeTiming {
 
     /// Returns whether the probe tests a program instead of kubesup, which listens at `listen`.
     pub fn tests_program(self, listen: Option<Listen>) -> bool {
-        let own = listen.map(|listen| match listen {
-            Listen::Any(port) => port,
-            Listen::At(address) => address.port(),
-        });
-        self.port.is_none() || self.port != own
+        self.port.is_none() || self.port != listen.map(Listen::port)
     }
 }
 
