@@ -3,22 +3,21 @@
 //! After any error, the watch reports the error, backs off with jitter and starts a new watcher, which lists again.
 
 use std::convert::Infallible;
-use std::fmt::Debug;
 use std::pin::pin;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use kube::core::{NamespaceResourceScope, ObjectMeta};
+use kube::core::ObjectMeta;
 use kube::runtime::watcher::{Config, Event, watcher};
-use kube::{Api, Resource, ResourceExt as _};
+use kube::{Api, ResourceExt as _};
 use kubesup_state::{Delta, Selector, TypedDelta, WatchError, WatchErrorKind, WatchUpdate, edit};
-use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::session::Session;
+use crate::access::Object;
 use crate::backoff::Backoff;
 use crate::client::Connection;
 use crate::decode::Decoded;
@@ -28,29 +27,9 @@ use crate::watch_error::Failure;
 use crate::watch_spec::Target;
 
 /// A namespaced resource type that can be watched.
-pub(super) trait Watched:
-    Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-    + Clone
-    + Debug
-    + Default
-    + DeserializeOwned
-    + Send
-    + Sync
-    + 'static
-{
-}
+pub(super) trait Watched: Object + Default + Send + Sync + 'static {}
 
-impl<K> Watched for K where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-        + Clone
-        + Debug
-        + Default
-        + DeserializeOwned
-        + Send
-        + Sync
-        + 'static
-{
-}
+impl<K: Object + Default + Send + Sync + 'static> Watched for K {}
 
 /// One watch, which outlives the kube watchers that serve it.
 pub(super) struct Watcher<K: Watched> {
