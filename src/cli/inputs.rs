@@ -16,6 +16,7 @@ use kubesup_settings::keys::TOKEN_VARIABLE;
 pub(crate) use layers::settings_file;
 pub use layers::{layers, package_directory, settings_path};
 pub use package_source::PackageSource;
+pub(crate) use pkg_ident::latest_release;
 pub use pod::{in_cluster, load_options, local_identity, merge_environment};
 
 use crate::StartError;

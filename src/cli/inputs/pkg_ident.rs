@@ -40,7 +40,7 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
     roots.push(PathBuf::from(HABITAT));
     let found = roots
         .iter()
-        .find_map(|root| latest_release(&root.join("pkgs"), &parts));
+        .find_map(|root| latest_release(&root.join("pkgs"), &parts, "IDENT"));
     // A relative directory path can look like an identifier.
     let found = found.or_else(|| path.is_dir().then(|| path.to_owned()));
     found.ok_or_else(|| {
@@ -55,8 +55,8 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
     })
 }
 
-/// Returns the latest matching release. Incomplete installations have no `IDENT` file and are skipped.
-fn latest_release(packages: &Path, parts: &[&str]) -> Option<PathBuf> {
+/// Returns the latest matching release that has `metafile`, which skips incomplete installations.
+pub(crate) fn latest_release(packages: &Path, parts: &[&str], metafile: &str) -> Option<PathBuf> {
     let mut candidates = vec![packages.to_owned()];
     for level in 0..LEVELS {
         candidates = candidates
@@ -69,7 +69,7 @@ fn latest_release(packages: &Path, parts: &[&str]) -> Option<PathBuf> {
     }
     candidates
         .into_iter()
-        .filter(|path| path.join("IDENT").is_file())
+        .filter(|path| path.join(metafile).is_file())
         .max_by(|a, b| {
             let (version_a, version_b) = (a.parent().and_then(name), b.parent().and_then(name));
             compare_versions(

@@ -1,6 +1,5 @@
 //! Reads the metafiles of a package, and the dependency metafiles that its environment needs.
 
-use std::fs;
 use std::path::Path;
 
 use kubesup_render::package::PackageMetadata;
@@ -9,6 +8,7 @@ use kubesup_render::package::ident::Ident;
 
 use super::DirectoryError;
 use super::entry::{FileSystem, FileType};
+use crate::inputs::latest_release;
 
 /// The package that Habitat adds to the `PATH` of every service.
 const INTERPRETER: &str = "core/busybox-static";
@@ -95,29 +95,7 @@ fn with_path(packages: &Path, ident: Ident) -> Option<(Ident, String)> {
 
 /// Returns the latest installed version and release of a package.
 fn latest(packages: &Path, package: &str) -> Option<Ident> {
-    let names = |directory: &Path| {
-        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-        let mut names: Vec<String> = entries
-            .filter_map(|entry| entry.file_name().into_string().ok())
-            .collect();
-        names.sort_by_cached_key(|name| version(name));
-        names
-    };
-    let directory = packages.join(package);
-    names(&directory).into_iter().rev().find_map(|version| {
-        let release = names(&directory.join(&version)).pop()?;
-        Ident::parse(&format!("{package}/{version}/{release}")).ok()
-    })
-}
-
-/// Returns a sort key that compares each version part by its leading number and then by its suffix.
-fn version(text: &str) -> Vec<(u64, String)> {
-    let part = |part: &str| {
-        let digits = part
-            .find(|c: char| !c.is_ascii_digit())
-            .unwrap_or(part.len());
-        let (number, rest) = part.split_at(digits);
-        (number.parse().unwrap_or_default(), rest.to_owned())
-    };
-    text.split(['.', '-']).map(part).collect()
+    let parts: Vec<&str> = package.split('/').collect();
+    let directory = latest_release(packages, &parts, "PATH")?;
+    Ident::parse(directory.strip_prefix(packages).ok()?.to_str()?).ok()
 }
