@@ -40,33 +40,13 @@ impl Reader<'_> {
 
     /// Reads service file references. The prefix `secret/` refers to a Secret.
     pub(super) fn files(&mut self, key: Key) -> Vec<FilesRef> {
-        let text = self.text(key).unwrap_or_default().to_owned();
-        let mut files: Vec<FilesRef> = Vec::new();
-        for item in items(&text) {
-            match service_files(item) {
-                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
-                Ok(new) if files.iter().any(|other| is_same(other, &new)) => {
-                    self.problem(key, format!("duplicate reference {item:?}"));
-                }
-                Ok(new) => files.push(new),
-            }
-        }
-        files
+        self.references(key, service_files, |one, other| {
+            one.kind == other.kind && is_same(&one.object, &other.object)
+        })
     }
 
     pub(super) fn env(&mut self, key: Key) -> Vec<EnvRef> {
-        let text = self.text(key).unwrap_or_default().to_owned();
-        let mut env: Vec<EnvRef> = Vec::new();
-        for item in items(&text) {
-            match EnvRef::parse(item) {
-                Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
-                Ok(new) if env.contains(&new) => {
-                    self.problem(key, format!("duplicate reference {item:?}"));
-                }
-                Ok(new) => env.push(new),
-            }
-        }
-        env
+        self.references(key, EnvRef::parse, EnvRef::eq)
     }
 
     /// Reads links, and rejects link paths under the root directory.
@@ -108,23 +88,28 @@ impl Reader<'_> {
     }
 
     pub(super) fn objects(&mut self, key: Key, takes: AcceptedReferences) -> Vec<ObjectRef> {
+        self.references(key, |item| object(item, takes), is_same)
+    }
+
+    /// Reads a comma-separated list, and reports each invalid or duplicate item.
+    fn references<T>(
+        &mut self,
+        key: Key,
+        parse: impl Fn(&str) -> Result<T, String>,
+        is_duplicate: impl Fn(&T, &T) -> bool,
+    ) -> Vec<T> {
         let text = self.text(key).unwrap_or_default().to_owned();
-        let mut objects: Vec<ObjectRef> = Vec::new();
+        let mut references: Vec<T> = Vec::new();
         for item in items(&text) {
-            let is_duplicate = |new: &ObjectRef| {
-                objects
-                    .iter()
-                    .any(|other| other.name == new.name && other.directory == new.directory)
-            };
-            match object(item, takes) {
+            match parse(item) {
                 Err(reason) => self.problem(key, format!("{item:?}: {reason}")),
-                Ok(new) if is_duplicate(&new) => {
+                Ok(new) if references.iter().any(|other| is_duplicate(other, &new)) => {
                     self.problem(key, format!("duplicate reference {item:?}"));
                 }
-                Ok(new) => objects.push(new),
+                Ok(new) => references.push(new),
             }
         }
-        objects
+        references
     }
 }
 
@@ -133,9 +118,8 @@ fn items(text: &str) -> impl Iterator<Item = &str> {
     items.filter(|item| !item.is_empty())
 }
 
-fn is_same(one: &FilesRef, other: &FilesRef) -> bool {
-    (one.kind, &one.object.name, &one.object.directory)
-        == (other.kind, &other.object.name, &other.object.directory)
+fn is_same(one: &ObjectRef, other: &ObjectRef) -> bool {
+    one.name == other.name && one.directory == other.directory
 }
 
 fn service_files(item: &str) -> Result<FilesRef, String> {
