@@ -8,7 +8,7 @@ use crate::Key;
 use crate::private::Audience;
 
 /// Where a value came from, for messages.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Origin {
     /// The defaults from the settings table.
     Defaults,
@@ -25,6 +25,7 @@ pub enum Origin {
     /// A `KUBESUP_` variable.
     Environment,
     /// A flag.
+    #[default]
     Flag,
 }
 
@@ -42,8 +43,8 @@ impl fmt::Display for Origin {
     }
 }
 
-/// The values that one origin sets.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The values that one origin sets. The default is an empty layer of flags.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Layer {
     /// The origin of the values.
     pub origin: Origin,

@@ -24,6 +24,7 @@ use kubesup_state::ServiceFile;
 use tracing::{debug, error, info, warn};
 
 /// The state of the files that kubesup has written.
+#[derive(Default)]
 pub(super) struct Disk {
     /// The `PATH` of hooks, unless the package sets it.
     path: Option<String>,
@@ -75,20 +76,8 @@ impl Disk {
         let path = environment.iter().find(|(name, _)| name == "PATH");
         Disk {
             path: path.map(|(_, path)| path.clone()),
-            input_paths: Vec::new(),
-            files: None,
-            user: None,
-            run: None,
-            on_disk: Arc::default(),
-            uploaded: Arc::default(),
-            secrecy: Secrecy::Open,
-            confirmed: (Arc::default(), Arc::default()),
             stale: true,
-            drifted: Vec::new(),
-            links: None,
-            is_linked: false,
-            accepted: None,
-            is_staged_in_place: false,
+            ..Disk::default()
         }
     }
 

@@ -3,10 +3,10 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use kubesup_settings::{Layer, Origin};
+use kubesup_settings::Layer;
 
 /// The arguments of `kubesup run`. Other commands use them to load the same settings and package.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Arguments {
     /// `-f`: manifests to use instead of a cluster.
     pub manifests: Vec<PathBuf>,
@@ -34,24 +34,4 @@ pub struct Arguments {
     pub warnings: Vec<String>,
     /// The command after `--`, or an empty list.
     pub command: Vec<OsString>,
-}
-
-impl Default for Arguments {
-    fn default() -> Arguments {
-        Arguments {
-            manifests: Vec::new(),
-            recursive: false,
-            pod: None,
-            namespace: None,
-            kubeconfig: None,
-            no_cluster: false,
-            context: None,
-            settings_file: None,
-            container: None,
-            package: None,
-            flags: Layer::new(Origin::Flag),
-            warnings: Vec::new(),
-            command: Vec::new(),
-        }
-    }
 }

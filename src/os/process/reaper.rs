@@ -28,7 +28,7 @@ const REAP_BATCH: usize = 256;
 const MAX_BACKGROUND_GROUPS: usize = 64;
 
 /// The table of child processes. Cheap to clone.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Processes {
     /// Shared between the supervisor and its futures on a single thread. Never borrowed across an `await`.
     table: Rc<RefCell<Table>>,
@@ -69,9 +69,7 @@ pub enum Reaped {
 impl Processes {
     /// Creates an empty table.
     pub fn new() -> Self {
-        Processes {
-            table: Rc::default(),
-        }
+        Processes::default()
     }
 
     /// Registers a new child and returns a receiver for its exit status. Call this method directly after the spawn,
@@ -174,12 +172,6 @@ impl Processes {
     fn forget_empty_groups(&self) {
         let mut table = self.table.borrow_mut();
         table.background.retain(|group| has_members(*group));
-    }
-}
-
-impl Default for Processes {
-    fn default() -> Self {
-        Processes::new()
     }
 }
 
