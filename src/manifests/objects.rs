@@ -227,9 +227,7 @@ impl Objects {
     /// Returns the StatefulSet that owns the selected Pod.
     pub fn stateful_set(&self) -> Option<&StatefulSet> {
         let name = kubesup_state::pod::stateful_set(self.local_pod.as_ref()?)?;
-        self.stateful_sets.iter().find(|set| {
-            set.metadata.name.as_deref() == Some(name) && self.is_in(&set.metadata, None)
-        })
+        self.find(&self.stateful_sets, None, name)
     }
 
     /// Returns the initial update for each watch.
@@ -242,33 +240,20 @@ impl Objects {
 
     fn change(&self, watch: &WatchKey) -> TypedDelta {
         match watch {
-            WatchKey::Pod => {
-                TypedDelta::Pods(Delta::Reset(self.local_pod.iter().cloned().collect()))
-            }
+            WatchKey::Pod => TypedDelta::Pods(listed(self.local_pod.as_ref())),
             WatchKey::ConfigMap { name } => {
-                let named = self.config_maps.iter().filter(|object| {
-                    object.metadata.name.as_ref() == Some(name)
-                        && self.is_in(&object.metadata, None)
-                });
-                TypedDelta::ConfigMaps(Delta::Reset(named.cloned().collect()))
+                let found = self.find(&self.config_maps, None, name);
+                TypedDelta::ConfigMaps(listed(found))
             }
             WatchKey::Secret { name } => {
-                let named = self.secrets.iter().filter(|object| {
-                    object.metadata.name.as_ref() == Some(name)
-                        && self.is_in(&object.metadata, None)
-                });
-                TypedDelta::Secrets(Delta::Reset(named.cloned().collect()))
+                let found = self.find(&self.secrets, None, name);
+                TypedDelta::Secrets(listed(found))
             }
             WatchKey::BoundLease { namespace, name } => {
-                let named = self.leases.iter().filter(|object| {
-                    object.metadata.name.as_ref() == Some(name)
-                        && self.is_in(&object.metadata, namespace.as_deref())
-                });
-                TypedDelta::Leases(Delta::Reset(named.cloned().collect()))
+                let found = self.find(&self.leases, namespace.as_deref(), name);
+                TypedDelta::Leases(listed(found))
             }
-            WatchKey::StatefulSet { .. } => TypedDelta::StatefulSets(Delta::Reset(
-                self.stateful_set().cloned().into_iter().collect(),
-            )),
+            WatchKey::StatefulSet { .. } => TypedDelta::StatefulSets(listed(self.stateful_set())),
             // Local mode has no rollouts and no leader election.
             WatchKey::RolloutState { .. } => TypedDelta::ConfigMaps(Delta::Reset(Vec::new())),
             WatchKey::Workload(_) => TypedDelta::Deployments(Delta::Reset(Vec::new())),
@@ -286,13 +271,23 @@ impl Objects {
                 TypedDelta::EndpointSlices(Delta::Reset(slices.collect()))
             }
             WatchKey::BoundService { namespace, service } => {
-                let named = self.services.iter().filter(|object| {
-                    object.metadata.name.as_ref() == Some(service)
-                        && self.is_in(&object.metadata, namespace.as_deref())
-                });
-                TypedDelta::Services(Delta::Reset(named.cloned().collect()))
+                let found = self.find(&self.services, namespace.as_deref(), service);
+                TypedDelta::Services(listed(found))
             }
         }
+    }
+
+    /// Returns the first object with this name in `namespace`, which defaults to the Pod's namespace.
+    fn find<'a, K: Metadata<Ty = ObjectMeta>>(
+        &self,
+        objects: &'a [K],
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Option<&'a K> {
+        objects.iter().find(|object| {
+            let metadata = K::metadata(object);
+            metadata.name.as_deref() == Some(name) && self.is_in(metadata, namespace)
+        })
     }
 
     /// Returns whether an object is in `namespace`. Both default to the Pod's namespace, as with `kubectl apply`.
@@ -324,10 +319,7 @@ impl Objects {
         if !slices.is_empty() {
             return slices;
         }
-        let object = self.services.iter().find(|object| {
-            object.metadata.name.as_deref() == Some(service) && self.is_in(&object.metadata, None)
-        });
-        match object {
+        match self.find(&self.services, None, service) {
             Some(object) => vec![empty_slice(service, object)],
             None => Vec::new(),
         }
@@ -354,6 +346,11 @@ fn belongs_to(slice: &EndpointSlice, service: &str) -> bool {
     labels
         .and_then(|labels| labels.get(SERVICE_LABEL))
         .is_some_and(|name| name == service)
+}
+
+/// Returns the list that a watch by name receives.
+fn listed<K: Clone>(object: Option<&K>) -> Delta<K> {
+    Delta::Reset(object.into_iter().cloned().collect())
 }
 
 fn empty_slice(service: &str, object: &Service) -> EndpointSlice {

@@ -65,9 +65,17 @@ impl Candidate {
 }
 
 impl Objects {
-    /// Returns all Pods that match the filter, completed as in a cluster.
+    /// Returns all Pods that match the filter, completed as in a cluster. No container is selected, because the
+    /// caller checks every container.
     pub fn all_pods(&self, filter: &PodFilter) -> Result<Vec<Pod>, LoadError> {
-        all(self, filter)
+        let mut candidates = requested(self, filter)?;
+        prefer(&mut candidates, |candidate| {
+            candidate.pod.metadata.name.as_ref() == Some(&filter.name)
+        });
+        let candidates = candidates.into_iter();
+        Ok(candidates
+            .map(|candidate| completed(candidate.pod, filter))
+            .collect())
     }
 
     /// Adds a ready endpoint of `service` for each replica of the selected Pod's StatefulSet, unless the manifests
@@ -81,18 +89,6 @@ impl Objects {
             self.slices.push(slice);
         }
     }
-}
-
-/// Returns all matching Pods. No container is selected, because the caller checks every container.
-fn all(objects: &Objects, filter: &PodFilter) -> Result<Vec<Pod>, LoadError> {
-    let mut candidates = requested(objects, filter)?;
-    prefer(&mut candidates, |candidate| {
-        candidate.pod.metadata.name.as_ref() == Some(&filter.name)
-    });
-    let candidates = candidates.into_iter();
-    Ok(candidates
-        .map(|candidate| completed(candidate.pod, filter))
-        .collect())
 }
 
 /// Returns the candidates that match `--pod`, or all candidates if the flag is unset.
