@@ -3,7 +3,7 @@
 use handlebars::{
     BlockContext, BlockParams, Context, Handlebars, Helper, HelperDef, HelperResult,
     JsonTruthy as _, Output, PathAndJson, RenderContext, RenderError, RenderErrorReason,
-    Renderable as _, Template, to_json,
+    Renderable as _, to_json,
 };
 use serde_json::{Map, Value};
 
@@ -76,9 +76,10 @@ impl HelperDef for Each {
         }
         render.push_block(block);
         for entry in entries {
-            self.render(
-                &entry, collection, template, helper, registry, context, render, out,
-            )?;
+            if let Some(block) = render.block_mut() {
+                self.enter(&entry, collection, helper, block)?;
+            }
+            template.render(registry, context, render, out)?;
         }
         render.pop_block();
         Ok(())
@@ -158,50 +159,34 @@ impl Each {
         }
     }
 
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "Handlebars passes five of these arguments to a helper"
-    )]
-    fn render<'reg: 'rc, 'rc>(
+    fn enter<'rc>(
         &self,
         entry: &Entry<'_>,
         collection: &PathAndJson<'rc>,
-        template: &'rc Template,
         helper: &Helper<'rc>,
-        registry: &'reg Handlebars<'reg>,
-        context: &'rc Context,
-        render: &mut RenderContext<'reg, 'rc>,
-        out: &mut dyn Output,
+        block: &mut BlockContext<'rc>,
     ) -> HelperResult {
-        if let Some(block) = render.block_mut() {
-            block.set_local_var("first", to_json(entry.first));
-            let index = to_json(entry.number + self.first_index);
-            let second = if let Some(key) = entry.key {
-                block.set_local_var("key", to_json(key));
-                to_json(key)
-            } else {
-                block.set_local_var("index", index.clone());
-                index
-            };
-            if let Some(last) = entry.last {
-                block.set_local_var("last", to_json(last));
-            }
-            match collection.context_path() {
-                Some(path) => {
-                    block.base_path_mut().clone_from(path);
-                    block.base_path_mut().push(entry.step.clone());
-                }
-                None => block.set_base_value(entry.value.clone()),
-            }
-            set_parameters(
-                block,
-                helper,
-                collection.context_path().is_some(),
-                entry.value,
-                second,
-            )?;
+        block.set_local_var("first", to_json(entry.first));
+        let index = to_json(entry.number + self.first_index);
+        let second = if let Some(key) = entry.key {
+            block.set_local_var("key", to_json(key));
+            to_json(key)
+        } else {
+            block.set_local_var("index", index.clone());
+            index
+        };
+        if let Some(last) = entry.last {
+            block.set_local_var("last", to_json(last));
         }
-        template.render(registry, context, render, out)
+        match collection.context_path() {
+            Some(path) => {
+                block.base_path_mut().clone_from(path);
+                block.base_path_mut().push(entry.step.clone());
+            }
+            None => block.set_base_value(entry.value.clone()),
+        }
+        let by_path = collection.context_path().is_some();
+        set_parameters(block, helper, by_path, entry.value, second)
     }
 }
 
