@@ -37,7 +37,7 @@ pub fn json(layers: &Layers) -> String {
 }
 
 /// Collects the pointers of all null values, including those in lists.
-fn find_nulls(value: &Value, pointer: &str, found: &mut Vec<String>) {
+pub(crate) fn find_nulls(value: &Value, pointer: &str, found: &mut Vec<String>) {
     match value {
         Value::Null => found.push(pointer.to_owned()),
         Value::Object(table) => {

@@ -7,10 +7,11 @@ mod unused;
 pub use explain::Leaf;
 use kubesup_state::{Document, Sensitivity};
 use serde_json::{Map, Value};
+use tables::check_depth;
 #[cfg(test)]
 pub(crate) use tables::merge_tables;
+pub(crate) use tables::merge_unchecked;
 pub use tables::{MAX_MERGE_DEPTH, TooDeep};
-use tables::{check_depth, merge_unchecked};
 pub use unused::UnusedKey;
 
 use super::document::parse::ParseError;

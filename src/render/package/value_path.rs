@@ -31,19 +31,10 @@ impl ValuePath {
 /// Converts a JSON pointer to a dotted path.
 pub fn dotted(pointer: &str) -> String {
     let mut value_path = ValuePath::default();
-    let mut rest = pointer;
-    while let Some((key, tail)) = split(rest) {
-        value_path = value_path.child(&key);
-        rest = tail;
+    for token in pointer.split('/').skip(1) {
+        value_path = value_path.child(&key(token));
     }
     value_path.path
-}
-
-/// Splits a pointer into its first token, unescaped, and the rest.
-fn split(pointer: &str) -> Option<(String, &str)> {
-    let path = pointer.strip_prefix('/')?;
-    let (first, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
-    Some((key(first), rest))
 }
 
 /// Returns whether TOML allows the key without quotes.

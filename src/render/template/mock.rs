@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::package::Source;
 use crate::package::document::{Format, LayerError, parse};
+use crate::package::layers::merge_unchecked;
 
 /// The inputs for a mock context.
 #[derive(Debug, Clone, Default)]
@@ -31,12 +32,10 @@ pub fn context(mock: &Mock) -> Result<Value, Vec<LayerError>> {
         let Some(source) = source else { continue };
         match parse(format, &source.text) {
             Ok(table) if format == Format::Toml => {
-                merge(
-                    &mut context,
-                    Map::from_iter([("cfg".to_owned(), Value::Object(table))]),
-                );
+                let cfg = Map::from_iter([("cfg".to_owned(), Value::Object(table))]);
+                merge_unchecked(&mut context, &cfg);
             }
-            Ok(table) => merge(&mut context, table),
+            Ok(table) => merge_unchecked(&mut context, &table),
             Err(error) => errors.push(LayerError {
                 origin: source.origin.clone(),
                 position: error.position,
@@ -48,19 +47,6 @@ pub fn context(mock: &Mock) -> Result<Value, Vec<LayerError>> {
         Ok(Value::Object(context))
     } else {
         Err(errors)
-    }
-}
-
-/// Merges tables recursively, replaces other values, and preserves the key order. The parser already limits the depth.
-fn merge(under: &mut Map<String, Value>, over: Map<String, Value>) {
-    for (key, value) in over {
-        match (under.get_mut(&key), value) {
-            (Some(Value::Object(under)), Value::Object(over)) => merge(under, over),
-            (Some(slot), value) => *slot = value,
-            (None, value) => {
-                under.insert(key, value);
-            }
-        }
     }
 }
 

@@ -61,8 +61,9 @@ fn check_depth_at(
     Ok(())
 }
 
-/// Merges tables that passed [`check_depth`].
-pub(super) fn merge_unchecked(into: &mut Map<String, Value>, from: &Map<String, Value>) {
+/// Merges tables recursively, replaces other values, and preserves the key order. The parser limits the depth, and
+/// layers must also pass [`check_depth`].
+pub(crate) fn merge_unchecked(into: &mut Map<String, Value>, from: &Map<String, Value>) {
     for (key, value) in from {
         let theirs = as_table(value);
         let ours = into

@@ -6,12 +6,12 @@
 use std::collections::HashSet;
 
 use handlebars::RenderError;
-use serde::ser::{Serialize, SerializeMap as _, SerializeSeq as _, Serializer};
+use serde::ser::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::Arguments;
+use crate::package::display::find_nulls;
 use crate::package::document::{DATETIME, is_datetime};
-use crate::package::redaction::token;
 use crate::package::value_path::dotted;
 
 /// Serializes to JSON with two-space indentation, and preserves the key order.
@@ -32,10 +32,12 @@ pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> 
         written.map(drop).map(|()| text)
     };
     text.map_err(|error| {
-        let reason = match first_null(value, "") {
+        let mut nulls = Vec::new();
+        find_nulls(value, "", &mut nulls);
+        let reason = match nulls.first() {
             Some(pointer) => format!(
                 ": {} is null, which TOML does not support",
-                arguments.describe_path(0, &pointer)
+                arguments.describe_path(0, pointer)
             ),
             // The error can quote part of the value.
             None if arguments.may_show(0) => format!(": {error}"),
@@ -127,21 +129,6 @@ fn needs_quotes_in_yaml_11(text: &str) -> bool {
     is_word || (starts_like_number && has_digit && text.chars().all(is_number_char))
 }
 
-/// Returns the pointer of the first null, which TOML cannot represent.
-fn first_null(value: &Value, pointer: &str) -> Option<String> {
-    match value {
-        Value::Null => Some(pointer.to_owned()),
-        Value::Array(list) => list
-            .iter()
-            .enumerate()
-            .find_map(|(index, value)| first_null(value, &format!("{pointer}/{index}"))),
-        Value::Object(table) => table
-            .iter()
-            .find_map(|(key, value)| first_null(value, &format!("{pointer}/{}", token(key)))),
-        _ => None,
-    }
-}
-
 impl Arguments<'_> {
     /// Describes part of an argument for messages: the path in the template, followed by the path within the value.
     fn describe_path(&self, index: usize, pointer: &str) -> String {
@@ -174,11 +161,7 @@ impl Serialize for WithDates<'_> {
         let WithDates(dates, value) = *self;
         match value {
             Value::Array(list) => {
-                let mut items = serializer.serialize_seq(Some(list.len()))?;
-                for item in list {
-                    items.serialize_element(&WithDates(dates, item))?;
-                }
-                items.end()
+                serializer.collect_seq(list.iter().map(|item| WithDates(dates, item)))
             }
             date if is_datetime(date) => {
                 let text = date
@@ -191,11 +174,8 @@ impl Serialize for WithDates<'_> {
                 }
             }
             Value::Object(table) => {
-                let mut entries = serializer.serialize_map(Some(table.len()))?;
-                for (key, value) in table {
-                    entries.serialize_entry(key, &WithDates(dates, value))?;
-                }
-                entries.end()
+                let entries = table.iter();
+                serializer.collect_map(entries.map(|(key, value)| (key, WithDates(dates, value))))
             }
             scalar => scalar.serialize(serializer),
         }
