@@ -55,11 +55,7 @@ pub fn shebang(text: &str) -> Result<Shebang<'_>, ShebangError> {
         return Err(
             match text.trim_start_matches([BOM, ' ', '\t', '\r', '\n']) {
                 "" => ShebangError::Empty,
-                _ if !text.trim_start_matches(BOM).starts_with("#!")
-                    && !has_shebang_after_whitespace(text) =>
-                {
-                    ShebangError::None
-                }
+                rest if !rest.starts_with("#!") => ShebangError::None,
                 _ if text.starts_with(BOM) => ShebangError::ByteOrderMark,
                 _ => ShebangError::LeadingWhitespace,
             },
@@ -86,11 +82,6 @@ pub fn shebang(text: &str) -> Result<Shebang<'_>, ShebangError> {
         interpreter,
         argument: Some(argument).filter(|argument| !argument.is_empty()),
     })
-}
-
-fn has_shebang_after_whitespace(text: &str) -> bool {
-    text.trim_start_matches([BOM, ' ', '\t', '\r', '\n'])
-        .starts_with("#!")
 }
 
 impl<'a> Shebang<'a> {
