@@ -5,54 +5,41 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use kubesup_settings::Files;
-use kubesup_settings::path::{self, PathProblem};
+use kubesup_settings::path;
 use kubesup_state::ServiceFile;
 
 use super::location::{Located, Location};
 
 /// An error for a key that cannot be used as a service file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ServiceFileError {
-    /// The key is not a valid file name.
-    #[error("cannot use service file: {object}: {problem}")]
-    Name {
-        /// The object and key, for use in messages.
-        object: Location,
-        /// The reason why the key is invalid.
-        problem: PathProblem,
-    },
-    /// The key contains a slash.
-    #[error("cannot use service file: {object}: the key contains a slash; use a plain file name")]
-    Slash {
-        /// The object and key, for use in messages.
-        object: Location,
-    },
+#[error("cannot use service file: {object}: {reason}")]
+pub struct ServiceFileError {
+    /// The object and key, for use in messages.
+    object: Location,
+    /// The reason why the key is invalid.
+    reason: String,
 }
 
 impl Located for ServiceFileError {
     fn location(&self) -> Option<&Location> {
-        match self {
-            ServiceFileError::Name { object, .. } | ServiceFileError::Slash { object } => {
-                Some(object)
-            }
-        }
+        Some(&self.object)
     }
 }
 
 /// Returns all invalid names. The API server rejects such keys, but local manifests can contain them.
 pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     let problem = |(name, file): (&String, &ServiceFile)| {
-        let object = || Location::from(&file.origin);
         let directory = format!("{}/", file.directory);
         let key = name.strip_prefix(&directory).unwrap_or(name);
-        match path::check(name) {
-            Err(problem) => Some(ServiceFileError::Name {
-                object: object(),
-                problem,
-            }),
-            Ok(()) if key.contains('/') => Some(ServiceFileError::Slash { object: object() }),
-            Ok(()) => None,
-        }
+        let reason = match path::check(name) {
+            Err(problem) => problem.to_string(),
+            Ok(()) if key.contains('/') => {
+                "the key contains a slash; use a plain file name".to_owned()
+            }
+            Ok(()) => return None,
+        };
+        let object = Location::from(&file.origin);
+        Some(ServiceFileError { object, reason })
     };
     files.iter().filter_map(problem).collect()
 }
