@@ -3,7 +3,6 @@
 //! The format is a version line, the JSON content, and a SHA-256 checksum of both. Data that is corrupt or from another
 //! version is rejected.
 
-use std::fmt::Write as _;
 use std::io::{self, BufWriter, Write};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use k8s_openapi::api::core::v1::{Pod, PodIP};
 use ring::digest::{Context, Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterState, Inputs};
+use super::{ClusterState, Inputs, hex};
 
 /// The cached Pod and the cluster state of the written files.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -129,13 +128,7 @@ impl CachedState {
 
 /// Formats the checksum line.
 pub(crate) fn checksum_line(digest: Digest) -> String {
-    let mut text = String::new();
-    for byte in digest.as_ref() {
-        // Writing to a String cannot fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    text.push('\n');
-    text
+    format!("{}\n", hex(digest.as_ref()))
 }
 
 /// A writer that hashes the data and enforces a size limit.

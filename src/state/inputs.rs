@@ -209,14 +209,20 @@ impl Digest {
     }
 
     fn hex(self, digits: usize) -> String {
-        let digest = self.0.finish();
-        let mut name = String::new();
-        for byte in digest.as_ref().iter().take(digits / 2) {
-            // Writing to a String cannot fail.
-            let _ = write!(name, "{byte:02x}");
-        }
-        name
+        let mut text = hex(self.0.finish().as_ref());
+        text.truncate(digits);
+        text
     }
+}
+
+/// Formats bytes as lowercase hexadecimal digits.
+pub fn hex(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for byte in bytes {
+        // Writing to a `String` cannot fail.
+        let _ = write!(text, "{byte:02x}");
+    }
+    text
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub use binds::{BoundGroup, BoundLeader};
 pub use cache::CachedState;
 pub use config_map::{MAX_KEYS, content as config_map_content};
 pub use edit::Edit;
-pub use inputs::{Inputs, RevisionId};
+pub use inputs::{Inputs, RevisionId, hex};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};

@@ -1,12 +1,11 @@
 //! Validates the names of service files and tracks their versions.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use kubesup_settings::Files;
 use kubesup_settings::path;
-use kubesup_state::ServiceFile;
+use kubesup_state::{ServiceFile, hex};
 
 use super::location::{Located, Location};
 
@@ -48,19 +47,9 @@ pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
 pub fn with_digests(rendered: &Arc<Files>, files: &BTreeMap<String, ServiceFile>) -> Arc<Files> {
     let mut all = Arc::clone(rendered);
     for (name, file) in files {
-        Arc::make_mut(&mut all).insert(format!("files/{name}"), digest(&file.content));
+        Arc::make_mut(&mut all).insert(format!("files/{name}"), hex(file.content.digest()));
     }
     all
-}
-
-/// Returns the digest of a file in hexadecimal.
-fn digest(content: &kubesup_state::Blob) -> String {
-    let mut digest = String::new();
-    for byte in content.digest() {
-        // Writing to a `String` cannot fail.
-        let _ = write!(digest, "{byte:02x}");
-    }
-    digest
 }
 
 /// Returns the incarnation of each file. A new file starts at 1. The previous value in `numbers` is incremented if the

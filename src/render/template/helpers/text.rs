@@ -1,7 +1,5 @@
 //! Implements the string helpers.
 
-use std::fmt::Write as _;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use handlebars::RenderError;
@@ -98,12 +96,7 @@ pub(super) fn b64decode(arguments: &Arguments<'_>) -> Result<String, RenderError
 
 pub(super) fn sha256(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let digest = ring::digest::digest(&ring::digest::SHA256, arguments.string(0)?.as_bytes());
-    let mut text = String::new();
-    for byte in digest.as_ref() {
-        // Writing to a `String` cannot fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    Ok(text)
+    Ok(kubesup_state::hex(digest.as_ref()))
 }
 
 /// `{{indent 4 text}}` indents every non-empty line by the given number of spaces.
