@@ -59,6 +59,15 @@ pub fn truncate(text: &str, limit: usize) -> String {
     }
 }
 
+/// Joins the first `limit` names with commas, followed by the number of the remaining names, if any.
+pub fn list(mut names: impl Iterator<Item = String>, limit: usize) -> String {
+    let shown = names.by_ref().take(limit).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
 /// Returns the length of a character in JSON, in bytes.
 fn json_len(c: char) -> usize {
     match c {

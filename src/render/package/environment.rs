@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
-use kubesup_settings::EnvironmentDigest;
+use kubesup_settings::{EnvironmentDigest, truncate};
 use kubesup_state::{Blob, Sensitivity, Variable};
 use ring::digest::{Context, SHA256};
 
@@ -182,21 +182,12 @@ pub fn shadowed(
     given: &BTreeMap<String, Variable>,
     container_env: &BTreeSet<String>,
 ) -> Option<String> {
-    let mut shadowed = given.keys().filter(|name| container_env.contains(*name));
-    let shown: Vec<_> = shadowed
-        .by_ref()
-        .take(MAX_LISTED_NAMES)
-        .map(String::as_str)
-        .collect();
-    let more = match shadowed.count() {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
+    let shadowed = given.keys().filter(|name| container_env.contains(*name));
+    let shown = truncate::list(shadowed.cloned(), MAX_LISTED_NAMES);
     (!shown.is_empty()).then(|| {
         format!(
-            "the container's env overrides kubesup.dev/env for {}{more}; remove these variables from the \
-             container's env",
-            shown.join(", ")
+            "the container's env overrides kubesup.dev/env for {shown}; remove these variables from the \
+             container's env"
         )
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kubesup_settings::{Link, keys};
+use kubesup_settings::{Link, keys, truncate};
 use kubesup_state::ServiceFile;
 
 /// The maximum number of available files that an error lists. The rest are counted.
@@ -40,23 +40,13 @@ pub fn check(
 fn problem(link: &Link, all: &[String]) -> String {
     let target = link.target.strip_prefix("config/").unwrap_or(&link.target);
     let hint = keys::hint(target, all.iter().map(String::as_str));
-    let shown: Vec<&str> = all
-        .iter()
-        .take(MAX_LISTED_FILES)
-        .map(String::as_str)
-        .collect();
-    let more = match all.len().saturating_sub(MAX_LISTED_FILES) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    let available = match shown.as_slice() {
-        [] => "no files are available".to_owned(),
-        shown => format!("available files: {}{more}", shown.join(", ")),
-    };
-    let suggestion = if hint.is_empty() {
-        format!("; {available}")
-    } else {
+    let suggestion = if !hint.is_empty() {
         hint
+    } else if all.is_empty() {
+        "; no files are available".to_owned()
+    } else {
+        let files = truncate::list(all.iter().cloned(), MAX_LISTED_FILES);
+        format!("; available files: {files}")
     };
     format!(
         "cannot link {}: the file {target} does not exist{suggestion}; fix kubesup.dev/link or restore the template",

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kubesup_settings::names::is_variable;
-use kubesup_settings::{EnvRef, Keys, ObjectKind as Kind};
+use kubesup_settings::{EnvRef, Keys, ObjectKind as Kind, truncate};
 
 use super::assemble::sensitivity;
 use crate::{Blob, ClusterState, ObjectKey, Part, Sources, Variable, Warning, WarningKind};
@@ -84,19 +84,11 @@ fn is_binary(kind: Kind, value: &Blob) -> bool {
 }
 
 fn invalid_keys_warning(source: &str, keys: &[&str]) -> Option<String> {
-    let names: Vec<String> = keys
+    let names = keys
         .iter()
-        .take(MAX_LISTED_KEYS)
-        .map(|key| format!("{:?}", key.chars().take(MAX_KEY_CHARS).collect::<String>()))
-        .collect();
-    let more = match keys.len().saturating_sub(MAX_LISTED_KEYS) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
+        .map(|key| format!("{:?}", key.chars().take(MAX_KEY_CHARS).collect::<String>()));
+    let names = truncate::list(names, MAX_LISTED_KEYS);
     (!keys.is_empty()).then(|| {
-        format!(
-            "{source}: skipping keys that are not valid environment variable names: {}{more}",
-            names.join(", ")
-        )
+        format!("{source}: skipping keys that are not valid environment variable names: {names}")
     })
 }
