@@ -1,7 +1,5 @@
 //! Parses binds in the format `NAME:[NAMESPACE/]SERVICE[.GROUP][@ORG][:address]`.
 
-use std::fmt;
-
 use super::lease_name;
 use crate::names::is_label;
 
@@ -97,17 +95,6 @@ impl Bind {
     }
 }
 
-/// `NAME:[NAMESPACE/]SERVICE.GROUP[@ORG][:address]`.
-impl fmt::Display for Bind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:", self.name)?;
-        if let Some(namespace) = &self.namespace {
-            write!(f, "{namespace}/")?;
-        }
-        f.write_str(&self.service_group())
-    }
-}
-
 fn is_word(text: &str) -> bool {
     !text.is_empty()
         && !text.contains(['#', '@', '.', '/', ',', ':'])
@@ -149,7 +136,9 @@ mod tests {
             ),
         ] {
             let bind = Bind::parse(text).expect("a bind");
-            assert_eq!(bind.to_string(), formatted);
+            let prefix = namespace.map(|it| format!("{it}/")).unwrap_or_default();
+            let parsed = format!("{}:{prefix}{}", bind.name, bind.service_group());
+            assert_eq!(parsed, formatted);
             assert_eq!(bind.namespace.as_deref(), namespace, "{text}");
             assert_eq!(bind.org.as_deref(), org, "{text}");
             assert_eq!(bind.service, "postgres", "{text}");

@@ -10,8 +10,6 @@
 //! Object names and keys cannot contain a slash, so a slash after the object name starts a key. A prefix must not end
 //! with a letter or digit, so that an omitted key is an error.
 
-use std::fmt;
-
 use super::{ObjectKind, ObjectRef};
 use crate::names::is_name;
 
@@ -125,26 +123,6 @@ fn is_key(text: &str) -> bool {
     !text.is_empty() && !text.bytes().any(is_invalid)
 }
 
-/// Formats the reference in annotation syntax.
-impl fmt::Display for EnvRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            ObjectKind::ConfigMap => "",
-            ObjectKind::Secret => SECRET,
-        };
-        let name = &self.object.name;
-        let mark = if self.object.optional { "?" } else { "" };
-        match &self.selection {
-            Keys::All { prefix } if prefix.is_empty() => write!(f, "{kind}{name}{mark}"),
-            Keys::All { prefix } => write!(f, "{prefix}={kind}{name}{mark}"),
-            Keys::One {
-                key,
-                name: variable,
-            } => write!(f, "{variable}={kind}{name}/{key}{mark}"),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -179,10 +157,9 @@ mod tests {
                 "{text}"
             );
             assert_eq!(read.object.optional, text.ends_with('?'));
-            assert_eq!(read.to_string(), text);
         }
         let spaced = EnvRef::parse("DB_ = app-db ?").expect("spaces");
-        assert_eq!(spaced.to_string(), "DB_=app-db?");
+        assert_eq!(Ok(spaced), EnvRef::parse("DB_=app-db?"));
     }
 
     #[test]

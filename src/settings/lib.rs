@@ -37,7 +37,6 @@ mod table;
 pub mod truncate;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -116,18 +115,6 @@ impl Settings {
     }
 }
 
-impl fmt::Display for ObjectRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mark = if self.optional { "?" } else { "" };
-        let directory = if self.directory.is_empty() {
-            String::new()
-        } else {
-            format!("={}", self.directory)
-        };
-        write!(f, "{}{mark}{directory}", self.name)
-    }
-}
-
 /// The address that the HTTP server listens on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listen {
@@ -177,15 +164,6 @@ pub struct FilesRef {
     pub kind: ObjectKind,
     /// The object reference.
     pub object: ObjectRef,
-}
-
-impl fmt::Display for FilesRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.kind {
-            ObjectKind::ConfigMap => write!(f, "{}", self.object),
-            ObjectKind::Secret => write!(f, "secret/{}", self.object),
-        }
-    }
 }
 
 /// The kind of a referenced object.

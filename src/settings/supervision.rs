@@ -1,7 +1,6 @@
 //! Parses process supervision settings: exit code and signal mappings, health checks and the user.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -154,15 +153,6 @@ impl RunAs {
             user: user.to_owned(),
             group: group.map(str::to_owned),
         })
-    }
-}
-
-impl fmt::Display for RunAs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.group {
-            Some(group) => write!(f, "{}:{group}", self.user),
-            None => write!(f, "{}", self.user),
-        }
     }
 }
 
@@ -499,7 +489,8 @@ mod tests {
             (run_as.user.as_str(), run_as.group.as_deref()),
             ("65534", Some("0"))
         );
-        assert_eq!(RunAs::parse("hab").expect("a user").to_string(), "hab");
+        let run_as = RunAs::parse("hab").expect("a user");
+        assert_eq!((run_as.user.as_str(), run_as.group), ("hab", None));
         for text in ["", ":", "a:", ":b", "a:b:c", "a b"] {
             assert!(RunAs::parse(text).is_err(), "{text:?}");
         }

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::{Listen, ObjectKind, ObjectRef, OnExit, RestartBudget, load};
+use crate::{EnvRef, FilesRef, Listen, ObjectKind, ObjectRef, OnExit, RestartBudget, load};
 
 fn layers(values: &[(Key, &str)]) -> Layers {
     let flags = values
@@ -234,13 +234,33 @@ fn references_preserve_order_and_modifiers() {
     }
 }
 
+/// Returns the kind, name, optional flag and directory of each reference in the `files` setting.
+fn file_references(settings: &Settings) -> Vec<(ObjectKind, &str, bool, &str)> {
+    let mut references = Vec::new();
+    for FilesRef { kind, object } in &settings.files {
+        references.push((
+            *kind,
+            object.name.as_str(),
+            object.optional,
+            object.directory.as_str(),
+        ));
+    }
+    references
+}
+
 #[test]
 fn files_accept_config_maps_and_secrets() {
     let settings =
         resolve(&layers(&[(Key::Files, "a, secret/a, secret/b?, c?")]), None).expect("settings");
-    let formatted: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
-    assert_eq!(formatted, ["a", "secret/a", "secret/b?", "c?"]);
-    assert_eq!(settings.files[1].kind, ObjectKind::Secret);
+    assert_eq!(
+        file_references(&settings),
+        [
+            (ObjectKind::ConfigMap, "a", false, ""),
+            (ObjectKind::Secret, "a", false, ""),
+            (ObjectKind::Secret, "b", true, ""),
+            (ObjectKind::ConfigMap, "c", true, "")
+        ]
+    );
     for bad in [
         "secrets/a",
         "secret/",
@@ -257,10 +277,10 @@ fn files_accept_config_maps_and_secrets() {
 fn env_references_preserve_order() {
     let text = "b, secret/a?, X_=b,\n LEVEL=b/level, LEVEL=a/level";
     let settings = resolve(&layers(&[(Key::Env, text)]), None).expect("settings");
-    let formatted: Vec<_> = settings.env.iter().map(ToString::to_string).collect();
+    let expected = ["b", "secret/a?", "X_=b", "LEVEL=b/level", "LEVEL=a/level"];
     assert_eq!(
-        formatted,
-        ["b", "secret/a?", "X_=b", "LEVEL=b/level", "LEVEL=a/level"]
+        settings.env,
+        expected.map(|text| EnvRef::parse(text).expect(text))
     );
     assert_eq!(
         problems(&[(Key::Env, "a,a,X=a")]),
@@ -291,8 +311,14 @@ fn parses_and_validates_references() {
     let references = ["ca?", "proxy=conf.d", "secret/s"];
     let settings =
         resolve(&layers(&[(Key::Files, &references.join(", "))]), None).expect("settings");
-    let files: Vec<_> = settings.files.iter().map(ToString::to_string).collect();
-    assert_eq!(files, references);
+    assert_eq!(
+        file_references(&settings),
+        [
+            (ObjectKind::ConfigMap, "ca", true, ""),
+            (ObjectKind::ConfigMap, "proxy", false, "conf.d"),
+            (ObjectKind::Secret, "s", false, "")
+        ]
+    );
     for (key, text, part) in [
         (Key::Files, "a:b", "invalid name"),
         (Key::Files, "a=..", "invalid directory"),
