@@ -189,7 +189,6 @@ fn render_context_matches_schema() {
         .snapshot();
     let service = snapshot.config.expect("a service");
     let reach = Reach {
-        sys: true,
         svc: true,
         kube: true,
         named: kubesup_render::template::NamedFields::default(),

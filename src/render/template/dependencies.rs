@@ -27,8 +27,6 @@ enum This {
 /// The large context trees that a set of templates can read. The other trees are not built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reach {
-    /// `sys`, which is small and always built.
-    pub sys: bool,
     /// `svc`, with its members.
     pub svc: bool,
     /// `kube`, with its endpoints.
@@ -98,7 +96,6 @@ impl Reach {
             || collector.has_unnamed_keys
             || keys.any(|key| key == "leader" || key == "first");
         Reach {
-            sys: reads("sys"),
             svc: reads("svc"),
             kube: reads("kube"),
             bind: match (reads("bind"), leaders) {

@@ -120,7 +120,6 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
     build(
         &input,
         Reach {
-            sys: true,
             svc: true,
             kube: true,
             bind: Bound::Leaders,
