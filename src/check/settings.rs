@@ -142,7 +142,7 @@ fn key_of(input: &CheckInput<'_>, pod_layer: &Layer, key: Key) -> Option<String>
 
 /// Reports `<container>.kubesup.dev/<key>` annotations that name an unknown container. Every kubesup ignores them.
 fn unknown_container_annotations(pod: &Pod, own_pod: &LocalPod) -> Vec<Finding> {
-    let names: Vec<&str> = crate::subject::containers(pod)
+    let names: Vec<&str> = kubesup_state::pod::containers(pod)
         .map(|container| container.name.as_str())
         .collect();
     let marker = format!(".{ANNOTATION_PREFIX}");

@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 use kubesup_settings::names::DEFAULT_CONTAINER;
+use kubesup_state::pod::containers;
 
 use crate::annotations::{has_setting_annotation, setting, template};
 use crate::entrypoint::Entrypoint;
@@ -243,15 +244,6 @@ fn name_of(pod: &Pod) -> String {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let name = pod.metadata.name.as_deref().unwrap_or_default();
     format!("{namespace}/{name}")
-}
-
-/// Returns the containers and the init containers.
-pub(crate) fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
-    let spec = pod.spec.iter();
-    spec.flat_map(|spec| {
-        let init = spec.init_containers.iter().flatten();
-        spec.containers.iter().chain(init)
-    })
 }
 
 /// Returns whether the Pod's metadata, images, variables or shell commands refer to kubesup.

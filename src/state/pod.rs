@@ -261,14 +261,13 @@ pub enum ContainerError {
 
 fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerError> {
     let spec = pod.spec.as_ref();
-    let containers = spec
+    let regular = spec
         .map(|spec| spec.containers.as_slice())
         .unwrap_or_default();
     // An init container is selected only by name. It does not count when kubesup defaults to the only container.
-    let init = spec.and_then(|spec| spec.init_containers.as_deref());
-    let all = || containers.iter().chain(init.unwrap_or_default());
+    let all = || containers(pod);
     let names = || all().map(|container| container.name.clone()).collect();
-    let found = match (&identity.container, containers) {
+    let found = match (&identity.container, regular) {
         (Some(name), _) => all()
             .find(|container| container.name == *name)
             .ok_or_else(|| ContainerError::NotFound {
@@ -282,11 +281,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerEr
                 containers: names(),
             })?,
     };
-    let status = pod.status.as_ref().and_then(|status| {
-        let statuses = [&status.container_statuses, &status.init_container_statuses];
-        let mut statuses = statuses.into_iter().flatten().flatten();
-        statuses.find(|status| status.name == found.name)
-    });
+    let status = container_status(pod, &found.name);
     let lifecycle = found.lifecycle.as_ref();
     Ok(Container {
         name: found.name.clone(),
@@ -296,10 +291,26 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerEr
             .and_then(|lifecycle| lifecycle.stop_signal.clone())
             .or_else(|| status?.stop_signal.clone()),
         probe_grace: probe_grace(found),
-        probes: Probes::of(spec, found),
+        probes: Probes::of(pod, found),
         is_task: is_task(pod, &found.name),
         ..Container::with_environment(found)
     })
+}
+
+/// Returns the containers and the init containers.
+pub fn containers(pod: &Pod) -> impl Iterator<Item = &ApiContainer> {
+    pod.spec.iter().flat_map(|spec| {
+        let init = spec.init_containers.iter().flatten();
+        spec.containers.iter().chain(init)
+    })
+}
+
+/// Returns the kubelet's status of a container or an init container.
+pub fn container_status<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerStatus> {
+    let status = pod.status.as_ref()?;
+    let statuses = [&status.container_statuses, &status.init_container_statuses];
+    let mut statuses = statuses.into_iter().flatten().flatten();
+    statuses.find(|status| status.name == name)
 }
 
 fn env_from(container: &ApiContainer) -> impl Iterator<Item = (Part, String)> {

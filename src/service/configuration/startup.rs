@@ -86,12 +86,8 @@ impl Startup {
         let (Some(pod), Some(state)) = (facts.store.source(), &facts.observed.state) else {
             return;
         };
-        let mut containers = pod.spec.iter().flat_map(|spec| {
-            spec.containers
-                .iter()
-                .chain(spec.init_containers.iter().flatten())
-        });
-        let own = containers.find(|own| own.name == state.pod.container.name);
+        let own =
+            kubesup_state::pod::containers(pod).find(|own| own.name == state.pod.container.name);
         self.image = own.and_then(|own| own.image.clone()).unwrap_or_default();
     }
 
@@ -166,14 +162,7 @@ impl Startup {
 /// Returns the kubelet's status of this container.
 fn container_status<'a>(facts: &Facts<'a>) -> Option<&'a ContainerStatus> {
     let (pod, state) = (facts.store.source()?, facts.observed.state.as_ref()?);
-    let statuses = pod
-        .status
-        .iter()
-        .flat_map(|status| [&status.container_statuses, &status.init_container_statuses]);
-    statuses
-        .flatten()
-        .flatten()
-        .find(|own| own.name == state.pod.container.name)
+    kubesup_state::pod::container_status(pod, &state.pod.container.name)
 }
 
 fn is_oom_kill(ended: &ContainerStateTerminated) -> bool {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{Container, PodSpec, Probe};
+use k8s_openapi::api::core::v1::{Container, Pod, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubesup_settings::Listen;
 
@@ -26,13 +26,8 @@ pub struct ProbeTiming {
 
 impl Probes {
     /// Returns the probes of a Pod in which kubesup runs in the container `own`.
-    pub(super) fn of(spec: Option<&PodSpec>, own: &Container) -> Probes {
-        let containers = spec.into_iter().flat_map(|spec| {
-            spec.containers
-                .iter()
-                .chain(spec.init_containers.iter().flatten())
-        });
-        let all = containers.flat_map(|container| {
+    pub(super) fn of(pod: &Pod, own: &Container) -> Probes {
+        let all = super::containers(pod).flat_map(|container| {
             let probes = container
                 .readiness_probe
                 .iter()

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{Pod, SecretKeySelector};
 
 use super::{PodState, Store};
-use crate::pod::{CONTAINER_VARIABLE, Container};
+use crate::pod::{CONTAINER_VARIABLE, Container, container_status};
 use crate::{CachedState, ClusterState, Delta, Election, LocalPod, Part, TypedDelta, WatchKey};
 
 /// Metadata for a state that was restored from the cache.
@@ -70,13 +70,8 @@ impl Store {
         let PodState::Present(present) = &self.pod else {
             return false;
         };
-        let lists = present
-            .source
-            .status
-            .iter()
-            .flat_map(|it| [&it.container_statuses, &it.init_container_statuses]);
-        let mut statuses = lists.flatten().flatten();
-        statuses.any(|status| status.name == present.own.container.name && status.ready)
+        container_status(&present.source, &present.own.container.name)
+            .is_some_and(|status| status.ready)
     }
 
     /// Returns whether the EndpointSlices of the peer Service contain this Pod.
