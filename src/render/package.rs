@@ -145,9 +145,16 @@ pub struct PackageMetadata {
 impl PackageMetadata {
     /// Returns `origin/name/version/release`.
     pub fn ident(&self) -> String {
-        format!(
-            "{}/{}/{}/{}",
-            self.origin, self.name, self.version, self.release
-        )
+        self.ident_parts().to_string()
+    }
+
+    /// Returns the four parts of the identifier.
+    pub fn ident_parts(&self) -> ident::Ident {
+        ident::Ident {
+            origin: self.origin.clone(),
+            name: self.name.clone(),
+            version: self.version.clone(),
+            release: self.release.clone(),
+        }
     }
 }

@@ -35,12 +35,7 @@ pub(super) fn read(
     }
     let (mut metadata, mut problems) = habitat::metadata(&files);
     if metadata.installed {
-        let ident = Ident {
-            origin: metadata.origin.clone(),
-            name: metadata.name.clone(),
-            version: metadata.version.clone(),
-            release: metadata.release.clone(),
-        };
+        let ident = metadata.ident_parts();
         let root = environment::root(directory, &ident);
         let packages = root.join(environment::PACKAGES);
         let dependencies = if files.contains_key("RUNTIME_PATH") {

@@ -22,7 +22,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Bound, Reach};
 pub use crate::package::ident::Ident;
-use crate::package::{self, Package, PackageMetadata};
+use crate::package::{self, Package};
 
 /// The inputs for building a context.
 #[derive(Debug, Clone, Copy)]
@@ -175,15 +175,6 @@ impl Pkg {
     }
 }
 
-fn ident(metadata: &PackageMetadata) -> Ident {
-    Ident {
-        origin: metadata.origin.clone(),
-        name: metadata.name.clone(),
-        version: metadata.version.clone(),
-        release: metadata.release.clone(),
-    }
-}
-
 /// The `svc` tree, which describes the service group.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -310,7 +301,7 @@ impl Member {
         let is_leader = leader(input.state).is_some_and(|id| *id == *member.member_id);
         Member {
             member_id: member.member_id.as_ref().to_owned(),
-            pkg: ident(metadata),
+            pkg: metadata.ident_parts(),
             package: metadata.ident(),
             service: input.settings.name.clone(),
             group: input.settings.group.clone(),

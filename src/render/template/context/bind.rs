@@ -63,10 +63,7 @@ fn bound_member(
     };
     let is_leader = matches!(&group.leader, BoundLeader::Member(id) if *id == *member.member_id);
     let has_election = matches!(group.leader, BoundLeader::Member(_) | BoundLeader::Vacant);
-    let package = format!(
-        "{}/{}/{}/{}",
-        pkg.origin, pkg.name, pkg.version, pkg.release
-    );
+    let package = pkg.to_string();
     Member {
         member_id: member.member_id.as_ref().to_owned(),
         pkg,
