@@ -3,12 +3,10 @@
 
 pub mod arguments;
 
-use std::io::Write as _;
-
 use kubesup_render::package::display;
 use kubesup_render::package::{layers, overlay};
-use kubesup_settings::printable;
 
+use super::failure::print_error;
 use super::inspect::print;
 use super::local_inputs;
 use crate::commands::config::arguments::{Arguments, ConfigFormat};
@@ -29,9 +27,7 @@ pub fn config(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), Sta
         .map_err(|errors| errors.iter().map(ToString::to_string).collect())
         .map_err(StartError::Problems)?;
     for warning in &inputs.warnings {
-        // A closed pipe is not an error.
-        let warning = printable::line(warning);
-        let _ = writeln!(std::io::stderr(), "kubesup: warning: {warning}");
+        print_error(&format!("warning: {warning}"));
     }
     let text = match arguments.config_format {
         ConfigFormat::Document => display::document(&merged),

@@ -2,7 +2,6 @@
 
 pub mod arguments;
 
-use std::io::Write as _;
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
@@ -13,7 +12,7 @@ use kubesup_settings::lease_name;
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
-use super::failure::{EXIT_FAILURE, Failure, exit_code};
+use super::failure::{EXIT_FAILURE, Failure, exit_code, print_error};
 use super::group_target;
 use super::inspect::print;
 use super::live::arguments::Output;
@@ -148,11 +147,9 @@ async fn ensure_pod_exists(group_lease: &GroupLease, pod: &str) -> Result<(), Fa
         ))),
         Err(reason) => {
             // A user who can update the Lease may lack permission to read Pods.
-            let _ = writeln!(
-                std::io::stderr(),
-                "kubesup: warning: cannot determine whether Pod {namespace}/{pod} exists: {}",
-                printable::line(&reason.to_string())
-            );
+            print_error(&format!(
+                "warning: cannot determine whether Pod {namespace}/{pod} exists: {reason}"
+            ));
             Ok(())
         }
     }

@@ -3,7 +3,6 @@
 
 pub mod arguments;
 
-use std::io::Write as _;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
@@ -15,9 +14,9 @@ use kubesup_render::renderer::{RenderedConfig, Renderer};
 use kubesup_render::template::Limits;
 use kubesup_render::template::mock::Mock;
 use kubesup_render::template::{self, Strictness, mock, undefined};
-use kubesup_settings::printable;
 use kubesup_settings::{FileModes, Listen, Settings};
 
+use super::failure::print_error;
 use super::inspect::write;
 use super::local_inputs::{self, LocalInputs};
 use crate::commands::render::arguments::{Arguments, Output, RenderTarget, Template, Verbosity};
@@ -27,8 +26,7 @@ use crate::{ProcessEnv, StartError, inputs};
 pub fn render(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), StartError> {
     let log = |text: String| {
         if arguments.verbosity == Verbosity::Normal {
-            // A closed pipe is not an error.
-            let _ = writeln!(std::io::stderr(), "kubesup: {}", printable::line(&text));
+            print_error(&text);
         }
     };
     let written = match &arguments.target {

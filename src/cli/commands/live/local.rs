@@ -50,19 +50,11 @@ async fn status(supervisor: &Supervisor, output: Output, watch: bool) -> Result<
         );
         if displayed.as_ref() != Some(&rows) {
             displayed = Some(rows);
+            let color = color_mode(&supervisor.process_env);
+            let table = |width| status::single(&status, now(), width, color);
             match output {
-                Output::Table => print_escaped(&status::single(
-                    &status,
-                    now(),
-                    Width::Narrow,
-                    color_mode(&supervisor.process_env),
-                ))?,
-                Output::Wide => print_escaped(&status::single(
-                    &status,
-                    now(),
-                    Width::Wide,
-                    color_mode(&supervisor.process_env),
-                ))?,
+                Output::Table => print_escaped(&table(Width::Narrow))?,
+                Output::Wide => print_escaped(&table(Width::Wide))?,
                 Output::Json | Output::Yaml => document(&text, output)?,
             }
         }
