@@ -1,20 +1,21 @@
 //! Finds settings in locations that kubesup does not read: on a workload instead of its Pod template, in labels, under
 //! another prefix, or on a Service.
 
+use kubesup_manifests::Document;
 use kubesup_settings::Key;
 use kubesup_settings::keys::{ANNOTATION_PREFIX, KeyScope, hint};
 use kubesup_settings::names::EXPORT_PREFIX;
 use serde_json::Value;
 
 use crate::finding::Finding;
-use crate::manifests::{Manifests, SourceObject};
+use crate::manifests::Manifests;
 use crate::rule::Rule;
 
 /// A label that looks as if it adds kubesup to a Pod, but has no effect.
 const INJECT_LABEL: &str = "kubesup.dev/inject";
 
 /// Returns the JSON pointer to the object's Pod template, or `None` if the object is not a Pod or workload.
-pub(crate) fn template(object: &SourceObject) -> Option<&'static str> {
+pub(crate) fn template(object: &Document) -> Option<&'static str> {
     match object.kind() {
         "Pod" => Some(""),
         "CronJob" => Some("/spec/jobTemplate/spec/template"),
@@ -33,7 +34,7 @@ pub(crate) fn template(object: &SourceObject) -> Option<&'static str> {
 
 /// Reports settings in locations that kubesup does not read.
 pub fn misplaced_settings(manifests: &Manifests) -> Vec<Finding> {
-    let check_object = |(name, object): (&String, &SourceObject)| {
+    let check_object = |(name, object): (&String, &Document)| {
         let found = match object.kind() {
             "Service" => check_service(object),
             _ => {
@@ -47,12 +48,12 @@ pub fn misplaced_settings(manifests: &Manifests) -> Vec<Finding> {
 }
 
 /// Returns whether the object's top-level metadata has a kubesup setting annotation.
-pub(crate) fn has_setting_annotation(object: &SourceObject) -> bool {
+pub(crate) fn has_setting_annotation(object: &Document) -> bool {
     let mut annotations = entries(object, "/metadata/annotations");
     annotations.any(|(name, _)| setting(name).is_some())
 }
 
-fn check_workload(object: &SourceObject, template: &str) -> Vec<Finding> {
+fn check_workload(object: &Document, template: &str) -> Vec<Finding> {
     let mut found = Vec::new();
     let expected_field = format!("{template}/metadata/annotations");
     let pod_metadata = format!("{template}/metadata");
@@ -103,7 +104,7 @@ fn inject_label() -> Finding {
     ])
 }
 
-fn check_service(object: &SourceObject) -> Vec<Finding> {
+fn check_service(object: &Document) -> Vec<Finding> {
     let field = "/metadata/annotations";
     let names = entries(object, field).filter(|(name, _)| {
         let ours = name.starts_with(ANNOTATION_PREFIX);
@@ -119,10 +120,7 @@ fn check_service(object: &SourceObject) -> Vec<Finding> {
         .collect()
 }
 
-fn entries<'a>(
-    object: &'a SourceObject,
-    field: &str,
-) -> impl Iterator<Item = (&'a str, &'a Value)> {
+fn entries<'a>(object: &'a Document, field: &str) -> impl Iterator<Item = (&'a str, &'a Value)> {
     let map = object.value.pointer(field).and_then(Value::as_object);
     let entries = map.into_iter().flatten();
     entries.map(|(name, value)| (name.as_str(), value))
@@ -164,7 +162,7 @@ mod tests {
     use super::*;
 
     fn found(object: Value) -> Vec<(String, Vec<String>)> {
-        let object = SourceObject {
+        let object = Document {
             file: String::new(),
             value: object,
         };

@@ -29,7 +29,7 @@ mod volumes;
 pub use annotations::misplaced_settings;
 pub use entrypoint::Entrypoint;
 pub use finding::Finding;
-pub use manifests::{Manifests, SourceObject};
+pub use manifests::Manifests;
 pub use report::{CheckedContainer, Format, Report};
 pub use rule::{Rule, Severity};
 pub use secrets::with_external_secrets;

@@ -1,6 +1,7 @@
 //! Selects the Pods and containers that use kubesup from the manifests.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
+use kubesup_manifests::Document;
 use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 use kubesup_settings::names::DEFAULT_CONTAINER;
 use kubesup_state::pod::containers;
@@ -8,7 +9,7 @@ use kubesup_state::pod::containers;
 use crate::annotations::{has_setting_annotation, setting, template};
 use crate::entrypoint::Entrypoint;
 use crate::finding::Finding;
-use crate::manifests::{Manifests, SourceObject};
+use crate::manifests::Manifests;
 use crate::rule::Rule;
 
 /// A container to check, with its Pod.
@@ -221,13 +222,13 @@ fn owning_workload(pod: &Pod, manifests: &Manifests) -> Option<String> {
         .find(|name| manifests.find(name).and_then(template).is_some())
 }
 
-fn is_replicated(workload: &SourceObject) -> bool {
+fn is_replicated(workload: &Document) -> bool {
     let replicas = workload.value.pointer("/spec/replicas");
     let replicas = replicas.and_then(serde_json::Value::as_u64);
     workload.kind() == "DaemonSet" || replicas > Some(1)
 }
 
-fn is_single_with_surge(workload: &SourceObject, manifests: &Manifests) -> bool {
+fn is_single_with_surge(workload: &Document, manifests: &Manifests) -> bool {
     let replicas = workload.value.pointer("/spec/replicas");
     let replicas = replicas.and_then(serde_json::Value::as_u64);
     let name = workload.text("/metadata/name");

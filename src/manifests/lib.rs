@@ -21,7 +21,7 @@ pub use files::{Depth, Files, Piped};
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_state::{DesiredWatches, WatchError, WatchKey, WatchUpdate};
 pub use kustomize::projects;
-pub use load::{LoadOptions, ScanResult, load, read, scan, synthetic_objects};
+pub use load::{Document, LoadOptions, ScanResult, load, read, scan, synthetic_objects};
 pub use objects::Objects;
 pub use pod::PodFilter;
 pub use reader::Reader;

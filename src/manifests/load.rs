@@ -27,6 +27,19 @@ pub struct Document {
     pub value: Value,
 }
 
+impl Document {
+    /// Returns the kind, such as `ConfigMap`, or an empty string.
+    pub fn kind(&self) -> &str {
+        self.text("/kind").unwrap_or_default()
+    }
+
+    /// Returns the non-empty string at a JSON pointer.
+    pub fn text(&self, pointer: &str) -> Option<&str> {
+        let text = self.value.pointer(pointer)?.as_str()?;
+        (!text.is_empty()).then_some(text)
+    }
+}
+
 /// The objects and errors in the manifests, for commands that continue after an error.
 #[derive(Debug, Default)]
 pub struct ScanResult {

@@ -1,6 +1,6 @@
 //! Fuzzes the manifests for `-f`: parsing, the resulting cluster state, and the output of `kubesup check`.
 
-use kubesup_check::{CheckInput as Checked, Format, Manifests, Report, SourceObject};
+use kubesup_check::{CheckInput as Checked, Format, Manifests, Report};
 use kubesup_manifests::files::{Files, Piped};
 use kubesup_manifests::yaml;
 use kubesup_manifests::{LoadOptions, Objects, ScanResult, scan};
@@ -99,11 +99,7 @@ fn assert_cache_round_trips(observed: ObservedState) {
 }
 
 fn assert_check_output_valid(survey: ScanResult, given: &LoadOptions) {
-    let sources = survey.documents.into_iter().map(|document| SourceObject {
-        file: document.file,
-        value: document.value,
-    });
-    let manifests = Manifests::new(sources, "default");
+    let manifests = Manifests::new(survey.documents, "default");
     let Ok(pods) = survey.objects.all_pods(&given.pod_filter) else {
         return;
     };

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write as _};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
-use kubesup_check::{
-    CheckInput, Finding, Manifests, ResolvedPod, Rule, Severity, SourceObject, Subject,
-};
+use kubesup_check::{CheckInput, Finding, Manifests, ResolvedPod, Rule, Severity, Subject};
 use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, ClusterTarget};
 use kubesup_cluster::{client, timeouts::Timeouts};
@@ -116,11 +114,7 @@ pub(super) fn load_manifests(
         namespace: namespace.unwrap_or_else(|| "default".to_owned()),
         ..local_identity(arguments, process_env)
     };
-    let sources = documents.into_iter().map(|document| SourceObject {
-        file: document.file,
-        value: document.value,
-    });
-    let manifests = Manifests::new(sources, &identity.namespace);
+    let manifests = Manifests::new(documents, &identity.namespace);
     let pods = objects.all_pods(&given.pod_filter).unwrap_or_else(|error| {
         errors.push(error);
         Vec::new()
