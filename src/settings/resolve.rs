@@ -30,14 +30,9 @@ use super::{
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
 pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Problem>> {
     let mut reader = Reader {
-        values: BTreeMap::new(),
+        values: merge(layers, pod),
         problems: Vec::new(),
     };
-    for layer in layers.below_pod.iter().chain(pod).chain(&layers.above_pod) {
-        for (key, value) in &layer.values {
-            reader.values.insert(*key, (&layer.origin, value));
-        }
-    }
     let settings = read(&mut reader);
     // This check requires the Pod's layer, because the Pod can specify the Service.
     if let (Some(pod), None) = (pod, &settings.service) {
@@ -65,13 +60,7 @@ kind: ProblemKind::ServiceRequired,
 
 /// Returns the key, unparsed value and origin of each setting that has a value.
 pub fn effective(layers: &Layers, pod: Option<&Layer>) -> Vec<(Key, String, String)> {
-    let mut values: BTreeMap<Key, (&Origin, &Value)> = BTreeMap::new();
-    for layer in layers.below_pod.iter().chain(pod).chain(&layers.above_pod) {
-        for (key, value) in &layer.values {
-            values.insert(*key, (&layer.origin, value));
-        }
-    }
-    let given = values
+    let given = merge(layers, pod)
         .into_iter()
         .filter(|(_, (_, value))| !value.text.is_empty());
     given
@@ -82,6 +71,17 @@ pub fn effective(layers: &Layers, pod: Option<&Layer>) -> Vec<(Key, String, Stri
             (key, value.text.clone(), place)
         })
         .collect()
+}
+
+/// Returns the value that takes precedence for each key, and its origin.
+fn merge<'a>(layers: &'a Layers, pod: Option<&'a Layer>) -> BTreeMap<Key, (&'a Origin, &'a Value)> {
+    let mut values = BTreeMap::new();
+    for layer in layers.below_pod.iter().chain(pod).chain(&layers.above_pod) {
+        for (key, value) in &layer.values {
+            values.insert(*key, (&layer.origin, value));
+        }
+    }
+    values
 }
 
 macro_rules! fields {

@@ -195,17 +195,10 @@ impl Reader<'_> {
     }
 
     pub(super) fn signal(&mut self, key: Key) -> Option<i32> {
-        let text = self.text(key)?.to_owned();
-        let signal = signal::number(&text);
-        if signal.is_none() {
-            self.problem(
-                key,
-                format!(
-                    "invalid signal {text:?}: expected a name such as QUIT or SIGQUIT, or a number"
-                ),
-            );
-        }
-        signal
+        let expected = "expected a name such as QUIT or SIGQUIT, or a number";
+        self.parsed(key, |text| {
+            signal::number(text).ok_or_else(|| format!("invalid signal {text:?}: {expected}"))
+        })
     }
 
     pub(super) fn object_name(&mut self, key: Key) -> Option<String> {
