@@ -145,18 +145,17 @@ fn parses_bind_list_and_reports_each_error() {
         &layers(&[(Key::Bind, "db:data/pg.blue, cache:redis queue:nats")]),
         None,
     );
-    let formatted: Vec<String> = settings
-        .expect("settings")
-        .binds
+    let binds = settings.expect("settings").binds;
+    let parsed: Vec<_> = binds
         .iter()
-        .map(ToString::to_string)
+        .map(|it| (&*it.name, it.namespace.as_deref(), it.service_group()))
         .collect();
     assert_eq!(
-        formatted,
+        parsed,
         [
-            "db:data/pg.blue",
-            "cache:redis.default",
-            "queue:nats.default"
+            ("db", Some("data"), "pg.blue".to_owned()),
+            ("cache", None, "redis.default".to_owned()),
+            ("queue", None, "nats.default".to_owned())
         ]
     );
     assert_eq!(
