@@ -37,10 +37,10 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Registers a watch.
+    /// Registers a watch. A watch that resumes after a pause keeps its counts.
     pub(super) fn new(key: WatchKey, freshness: watch::Sender<Freshness>) -> Recorder {
         freshness.send_modify(|all| {
-            all.watches.insert(key.clone(), WatchFreshness::default());
+            all.watches.entry(key.clone()).or_default();
         });
         Recorder { key, freshness }
     }

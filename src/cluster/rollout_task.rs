@@ -1,15 +1,26 @@
 //! Runs the task that watches, patches and reads the group's rollout state on behalf of the service. The task also
 //! watches the workload that owns this Pod.
 
+mod activity;
+
+use std::ops::Range;
+use std::time::Duration;
+
 use futures::StreamExt as _;
 use kubesup_rollout::{Owner, Request, Response, RolloutWatchUpdate};
 use kubesup_service::{RolloutEvent, RolloutRequest};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::{Instant, timeout};
 
+use self::activity::Activity;
 use super::client::Connection;
 use super::freshness::Freshness;
 use super::rollout::{ErrorKind, GroupRollout, RolloutError, StateUpdate, StoredState};
 use super::workload::Workloads;
+
+/// The random delay between two reads of a state that changes quickly, in milliseconds.
+/// A failure must reach every member within five seconds.
+const READ_DELAY_MILLIS: Range<u64> = 1_000..2_000;
 
 /// Serves rollout requests until the future is dropped. Does nothing unless the service requests the watch.
 pub async fn run(
@@ -26,24 +37,25 @@ pub async fn run(
     }) = requests.recv().await
     {
         let rollout = GroupRollout::new(connection.client(), &namespace, &service, &group);
-        let mut updates = rollout.watch(connection.clone(), freshness.clone()).boxed();
-        let report = |owner| async {
+        let has_written = Notify::new();
+        let report_owner = |owner| async {
             let _service_exited = events.send(RolloutEvent::Workload(owner)).await;
         };
         let watching_owner = async {
             let Some(reference) = &owner else {
-                return report(Owner::None).await;
+                return report_owner(Owner::None).await;
             };
             let workloads = Workloads::new(connection.client(), &namespace);
             workloads
-                .watch(reference, connection, freshness, report)
+                .watch(
+                    reference,
+                    connection.clone(),
+                    freshness.clone(),
+                    report_owner,
+                )
                 .await;
         };
-        let watching = async {
-            while let Some(update) = updates.next().await {
-                let _service_exited = events.send(event(update)).await;
-            }
-        };
+        let watching = observe(&rollout, &connection, &freshness, &has_written, &events);
         let serving = async {
             while let Some(RolloutRequest::Send {
                 number,
@@ -51,14 +63,63 @@ pub async fn run(
                 config_maps,
             }) = requests.recv().await
             {
+                let is_write = matches!(request, Request::Write(_));
                 let response = send(&rollout, request, &config_maps).await;
                 let _service_exited = events.send(RolloutEvent::Response(number, response)).await;
+                if is_write {
+                    has_written.notify_one();
+                }
             }
         };
         // Boxed, so that a Pod without a rollout does not pay for the large futures.
         Box::pin(futures::future::join3(watching, watching_owner, serving)).await;
     }
     std::future::pending::<()>().await;
+}
+
+/// Reports the state until the future is dropped. While the [`Activity`] is high, periodic reads replace the watch.
+///
+/// Each read and each new watch is consistent, so the reported versions never decrease.
+async fn observe(
+    rollout: &GroupRollout,
+    connection: &Connection,
+    freshness: &watch::Sender<Freshness>,
+    has_written: &Notify,
+    events: &mpsc::Sender<RolloutEvent>,
+) {
+    loop {
+        let mut activity = Activity::default();
+        let mut updates = rollout.watch(connection.clone(), freshness.clone()).boxed();
+        while !activity.is_high()
+            && let Some(update) = updates.next().await
+        {
+            report(update, &mut activity, events).await;
+        }
+        drop(updates);
+        while activity.is_high() {
+            // After a write, the member waits for the result, or for the state that caused the conflict.
+            let delay = Duration::from_millis(fastrand::u64(READ_DELAY_MILLIS));
+            let _elapsed = timeout(delay, has_written.notified()).await;
+            let Ok(state) = rollout.read().await else {
+                // The watch reports the error, and retries with backoff.
+                break;
+            };
+            report(StateUpdate::Seen(Ok(state)), &mut activity, events).await;
+        }
+    }
+}
+
+async fn report(update: StateUpdate, activity: &mut Activity, events: &mpsc::Sender<RolloutEvent>) {
+    if let StateUpdate::Seen(Ok(stored)) = &update
+        && let Ok(state) = &stored.state
+        && let Some(group) = &state.group
+    {
+        activity.record(&group.rows, Instant::now());
+    } else {
+        // After an error, the watch must continue until it has reported its recovery.
+        *activity = Activity::default();
+    }
+    let _service_exited = events.send(event(update)).await;
 }
 
 fn event(update: StateUpdate) -> RolloutEvent {

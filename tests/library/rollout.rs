@@ -1,6 +1,7 @@
 //! Tests the rollout requests and `kubesup rollout` against a real API server, with prepared states.
 
 mod commands;
+mod large_group;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -36,7 +37,7 @@ struct Group {
 }
 
 fn uid(member: usize) -> String {
-    format!("0000000{member}-aaaa-bbbb-cccc-dddddddddddd")
+    format!("{member:08}-aaaa-bbbb-cccc-dddddddddddd")
 }
 
 /// Returns the revision of the ConfigMap with this greeting.
