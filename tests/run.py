@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the Rust tests of one tier, and ends with a summary line.
 
-    tests/run.py test|test-system
+    tests/run.py test|test-exhaustive|test-system
 
 A test belongs to the make target that its attribute names, as in `#[ignore = "needs root: run make test-system"]`.
 A test without the attribute belongs to `make test`.
@@ -21,16 +21,16 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-TIERS = ["test", "test-system", "soak"]
+TIERS = ["test", "test-exhaustive", "test-system", "soak"]
 STOP_SIGNALS = [signal.SIGHUP, signal.SIGINT, signal.SIGTERM]
 # The arguments of `support::temp_dir_in`.
 TEMP_PARENTS = ["/tmp", "/dev/shm", "target/tmp"]
 # The unit tests of these crates only compute.
 COMPUTING = re.compile(r"kubesup_(election|lifecycle|render|rollout|service|settings|state)-")
-# These black-box tests wait for up to a minute or share the browser. In the main queue, they would leave the CPUs idle.
+# These black-box tests wait for a minute or more, or share the browser. In the main queue, they would leave the CPUs idle.
 WAITING = re.compile(
     "api_outage::|idle_group::|page::|demo_cluster::|openapi::schemathesis|secrecy::secret_in_program_output"
-    "|signals::forwards_signals_to_group|unread_output::"
+    "|signals::forwards_signals_to_group|unread_output::|success::edit_that_hangs_each_new_leader"
 )
 
 
@@ -129,7 +129,7 @@ def plan(tier: str) -> tuple[list[Queue], Counter]:
     """Returns the queues of a tier, and the number of tests in each tier."""
     # Do not lower the priority of a queue. Other work on the machine would starve it.
     main = Queue(int(os.environ.get("RUST_TEST_THREADS", 10)))
-    waiting = Queue(4)
+    waiting = Queue(5)
     computing = Queue(2)
     counts = Counter()
     for executable, package in build():
@@ -212,7 +212,7 @@ def temporary_directory() -> Iterator[None]:
 
 
 def main() -> None:
-    if sys.argv[1:] not in (["test"], ["test-system"]):
+    if sys.argv[1:] not in (["test"], ["test-exhaustive"], ["test-system"]):
         sys.exit(__doc__)
     tier = sys.argv[1]
     for number in STOP_SIGNALS:

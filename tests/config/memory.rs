@@ -83,7 +83,7 @@ fn package() -> TestDir {
 }
 
 #[test]
-#[ignore = "needs an API server: run make test"]
+#[ignore = "needs an API server: run make test-exhaustive"]
 fn config_maps_from_api_server_use_limited_memory() {
     let all = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list", "watch"]});
     let namespace = Namespace::granting(&[all]);
@@ -112,6 +112,7 @@ fn local_config_maps_use_limited_memory() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn config_map_with_80000_keys_uses_limited_memory() {
     let dir = demo_package();
     let write = |data: &str| {

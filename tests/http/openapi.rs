@@ -11,7 +11,7 @@ use crate::support::package::{TestDir, demo_package};
 use crate::support::tools;
 
 #[test]
-#[ignore = "needs Schemathesis: run make test"]
+#[ignore = "needs Schemathesis: run make test-exhaustive"]
 fn schemathesis_finds_no_violations() {
     let program = tools::install("schemathesis");
     let package = demo_package();

@@ -17,8 +17,6 @@ use tempfile::TempDir;
 
 use crate::support::temp_dir_in;
 
-/// Each case renders eight packages, for a total of 10,400 renders.
-const CASES: u32 = 1_300;
 /// The file that stores the seeds of past failures.
 const SEEDS: &str = "tests/library/half_written.seeds";
 
@@ -109,14 +107,25 @@ fn on_disk(root: &Path) -> BTreeMap<String, String> {
     files
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: CASES, failure_persistence: Some(Box::new(FileFailurePersistence::Direct(SEEDS))), ..ProptestConfig::default() })]
+#[test]
+fn directory_holds_latest_of_few_renders() {
+    assert_latest_render(50);
+}
 
-    #[test]
-    #[ignore = "needs a minute of CPU time: run make test"]
-    fn directory_holds_latest_successful_render(
-        packages in prop::collection::vec((package(), context()), 8..=8),
-    ) {
+#[test]
+#[ignore = "needs time for 10,400 renders: run make test-exhaustive"]
+fn directory_holds_latest_successful_render() {
+    assert_latest_render(1_300);
+}
+
+/// Renders eight packages for each case.
+fn assert_latest_render(cases: u32) {
+    let config = ProptestConfig {
+        cases,
+        failure_persistence: Some(Box::new(FileFailurePersistence::Direct(SEEDS))),
+        ..ProptestConfig::default()
+    };
+    proptest!(config, |(packages in prop::collection::vec((package(), context()), 8..=8))| {
         let directory = in_memory();
         let mut service = ServiceFiles::open(directory.path().join("svc"), None).expect("a service directory");
         let mut latest = BTreeMap::new();
@@ -133,5 +142,5 @@ proptest! {
             }
             prop_assert_eq!(on_disk(&directory.path().join("svc")), latest.clone());
         }
-    }
+    });
 }

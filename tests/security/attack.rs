@@ -1,7 +1,7 @@
 //! Denial-of-service tests: connection floods, clients that do not read, and endless input.
 //!
-//! Each attack is limited in size and duration and uses only the loopback interface. `make test` runs the short
-//! variant, and `make attack` runs the long variant.
+//! Each attack is limited in size and duration and uses only the loopback interface. `make test` and
+//! `make test-exhaustive` run the short variant, and `make attack` runs the long variant.
 
 mod http;
 mod mixed;

@@ -94,16 +94,22 @@ fn record() -> impl Strategy<Value = Record> {
     )
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(20_000))]
-
-    #[test]
-    #[ignore = "needs time for 20,000 cases: run make test"]
-    fn forged_lease_never_causes_two_leaders(
-        forged in record(),
-        // Favor ticks and the first enabled action, with occasional forged writes.
-        events in proptest::collection::vec(prop_oneof![4 => Just(b'~'), 4 => Just(b'a'), 3 => b'b'..=b'z', 1 => Just(FORGES)], 0..120),
-    ) {
+fn assert_one_leader(cases: u32) {
+    // Favor ticks and the first enabled action, with occasional forged writes.
+    let event = prop_oneof![4 => Just(b'~'), 4 => Just(b'a'), 3 => b'b'..=b'z', 1 => Just(FORGES)];
+    let events = proptest::collection::vec(event, 0..120);
+    proptest!(ProptestConfig::with_cases(cases), |(forged in record(), events in events)| {
         play(&forged, &events);
-    }
+    });
+}
+
+#[test]
+fn few_forged_leases_never_cause_two_leaders() {
+    assert_one_leader(500);
+}
+
+#[test]
+#[ignore = "needs time for 20,000 cases: run make test-exhaustive"]
+fn forged_lease_never_causes_two_leaders() {
+    assert_one_leader(20_000);
 }

@@ -146,7 +146,7 @@ fn soak_single_leader_with_delays_and_watch_gap() {
 }
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn single_leader_with_crash_and_restart() {
     assert_holds(bounds(Faults { crashes: 1, ..NONE }));
 }
@@ -158,13 +158,13 @@ fn soak_single_leader_with_process_pause() {
 }
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn single_leader_with_clock_drift() {
     assert_holds(tight(Faults { drifts: 1, ..NONE }));
 }
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn single_leader_with_lost_message() {
     assert_holds(bounds(Faults { losses: 1, ..NONE }));
 }
@@ -224,7 +224,7 @@ const RESTORE: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn elects_leader_after_undetected_etcd_restore() {
     check_properties(single_candidate(RESTORE));
     explore(bounds(RESTORE));
@@ -237,7 +237,7 @@ const MISS: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn single_leader_when_kill_misses_process() {
     assert_holds(bounds(MISS));
 }
@@ -253,7 +253,7 @@ fn single_leader_with_stalled_log_reader() {
 const LAG: Faults = Faults { lags: 1, ..NONE };
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn elects_leader_when_deadline_expires_before_sleep() {
     check_properties(single_candidate(LAG));
     check_properties(single_bidder(LAG));
@@ -274,13 +274,13 @@ const STUCK_PROMOTION: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn single_leader_with_stuck_promotion() {
     explore(bounds(STUCK_PROMOTION));
 }
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn single_leader_with_three_candidates() {
     explore(Bounds {
         candidates: 3,
@@ -291,7 +291,7 @@ fn single_leader_with_three_candidates() {
 const HANG: Faults = Faults { hangs: 1, ..NONE };
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn unhealthy_follower_with_data_replaces_hung_leader() {
     assert_holds(Bounds {
         hooks: true,
@@ -309,7 +309,7 @@ const LOSS_DURING_STOP: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn single_leader_if_renewals_fail_during_planned_stop() {
     assert_holds(bounds(LOSS_DURING_STOP));
 }
@@ -355,7 +355,7 @@ const LOSS_AND_PAUSE: Faults = Faults {
 };
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn pause_without_margin_causes_two_leaders() {
     assert_caught(
         "one leader",
@@ -486,7 +486,7 @@ fn dropping_expired_deadline_blocks_election() {
 }
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn ignoring_stuck_promotion_leaves_no_leader() {
     assert_caught(
         "a leader in time",
@@ -498,7 +498,7 @@ fn ignoring_stuck_promotion_leaves_no_leader() {
 }
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn accepting_stale_list_loses_leadership() {
     assert_caught(
         "a leader in time",
@@ -510,7 +510,7 @@ fn accepting_stale_list_loses_leadership() {
 }
 
 #[test]
-#[ignore = "needs seconds of CPU time: run make test"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn awaiting_stop_after_deadline_causes_two_leaders() {
     assert_caught(
         "one leader",

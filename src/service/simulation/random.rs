@@ -353,6 +353,12 @@ fn assert_schedules(seeds: Range<u64>) {
 }
 
 #[test]
+fn guarantees_hold_in_few_random_schedules() {
+    assert_schedules(0..16);
+}
+
+#[test]
+#[ignore = "needs a minute of CPU time: run make test-exhaustive"]
 fn guarantees_hold_in_random_schedules() {
     assert_schedules(0..250);
 }

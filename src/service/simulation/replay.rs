@@ -182,6 +182,7 @@ fn stale_member_cannot_propose_earlier_edit() {
 
 /// Samples one step and one Pod for every fourth pair, which includes each rollout and each interruption.
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn rollouts_survive_sampled_interruptions() {
     let pairs: Vec<_> = pairs().into_iter().step_by(4).collect();
     let sample = map_in_parallel(&pairs, |(rollout, change)| {

@@ -187,7 +187,7 @@ fn written_or_dropped(log: &Path) -> u64 {
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn large_and_binary_hook_output_does_not_block() {
     for format in ["plain", "habitat", "json"] {
         let package = demo_package();

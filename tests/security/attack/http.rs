@@ -84,75 +84,75 @@ fn probes_succeed_with_silent_connections() {
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_silent_connections_from_same_address() {
     assert_probes_survive_flood(SAME, Behavior::Silent);
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_connection_churn() {
     assert_probes_survive_flood(OTHER, Behavior::Churn);
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_slow_headers() {
     assert_probes_survive_flood(OTHER, Behavior::SlowHeaders);
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_endless_headers() {
     assert_probes_survive_flood(OTHER, Behavior::EndlessHeaders);
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_clients_that_never_read() {
     assert_probes_survive_flood(OTHER, Behavior::NeverReads);
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_idle_keep_alive_connections() {
     assert_probes_survive_flood(SAME, Behavior::IdleKeepAlive);
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_pipelined_requests() {
     assert_probes_survive_flood(OTHER, Behavior::Pipelines("/metrics"));
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_during_probe_flood() {
     assert_probes_survive_flood(OTHER, Behavior::Pipelines("/readyz?verbose"));
 }
 
 /// The page uses the capacity reserved for probes and has the largest response of those paths.
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_during_status_page_flood() {
     assert_probes_survive_flood(OTHER, Behavior::Pipelines("/"));
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_endless_bodies() {
     assert_probes_survive_flood(OTHER, Behavior::EndlessBody);
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_excess_watch_streams() {
     assert_probes_survive_flood(OTHER, Behavior::Watch);
 }
 
 /// With a limit of 64 file descriptors, a flood must leave enough for hooks, files and new connections.
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn flood_leaves_descriptors_for_hooks_and_probes() {
     let package = demo_package();
     package
@@ -197,7 +197,7 @@ fn silent_and_idle_connections_time_out() {
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn incomplete_requests_hold_little_memory() {
     // The first size is just below the limit.
     for size in [8000, 32_000] {

@@ -254,7 +254,7 @@ fn pipe(path: &Path) {
 }
 
 #[test]
-#[ignore = "needs an API server: run make test"]
+#[ignore = "needs an API server: run make test-exhaustive"]
 fn group_survives_combined_attack() {
     let group = Group::with(
         Timing::Tight,

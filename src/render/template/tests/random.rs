@@ -13,7 +13,7 @@ use crate::package::{Hook, Package};
 use crate::template::test_support::plain;
 use crate::template::{TemplateError, compile, nesting};
 
-/// The number of test cases. Each case has three templates and one context, for 12,000 templates in total.
+/// The number of cases in a long run.
 const CASES: u32 = 4_000;
 
 fn one_of(all: &'static [&'static str]) -> impl Strategy<Value = String> + Clone {
@@ -304,18 +304,26 @@ fn depth(template: &Template) -> usize {
     template.elements.iter().map(of).max().unwrap_or_default()
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: CASES, ..ProptestConfig::default() })]
+#[test]
+fn few_renders_return_all_files_or_errors() {
+    assert_files_or_errors(200);
+}
 
-    #[test]
-    #[ignore = "needs time for thousands of random cases: run make test"]
-    fn render_returns_all_files_or_errors(
+#[test]
+#[ignore = "needs time for thousands of random cases: run make test-exhaustive"]
+fn render_returns_all_files_or_errors() {
+    assert_files_or_errors(CASES);
+}
+
+/// Renders three templates with one context for each case.
+fn assert_files_or_errors(cases: u32) {
+    proptest!(ProptestConfig::with_cases(cases), |(
         run in template(&["{{> i}}", "{{> @partial-block}}", ""]),
         p in template(&["{{> q}}", "  {{> q cfg a=1}}\n", "{{~> q~}}", "{{#> q}}b{{/q}}"]),
         q in template(&["", "{{#> @partial-block}}none{{/@partial-block}}"]),
         context in context(),
         strict in prop::bool::weighted(0.2),
-    ) {
+    )| {
         let package = Package {
             hooks: [(Hook::Run, source("run", &run))].into(),
             config: [("p".to_owned(), source("p", &p)), ("q".to_owned(), source("q", &q))].into(),
@@ -342,7 +350,11 @@ proptest! {
                 prop_assert_eq!(plain.ok(), rendered.ok(), "checkpoints do not change the output");
             }
         }
-    }
+    });
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(CASES))]
 
     #[test]
     #[ignore = "needs time for thousands of random cases: run make test"]

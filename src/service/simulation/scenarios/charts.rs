@@ -25,6 +25,7 @@ fn on_old(world: &World) -> usize {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn old_template_keeps_stable_revision() {
     for (replicas, reload) in [
         (1, Reload::Signal),
@@ -133,6 +134,7 @@ fn files_of_slow_release_never_become_stable() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn hold_after_undo_names_retry() {
     let (edit, stall) = (Change::Edit(New), Change::Image(Image::Missing));
     for reload in [Reload::Signal, Reload::Confirming] {
@@ -161,6 +163,7 @@ fn hold_after_undo_names_retry() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn gate_waits_for_rollback_of_whole_release() {
     for (reload, edit, image) in [
         (Reload::Signal, New, Image::V2),
@@ -185,6 +188,7 @@ fn gate_waits_for_rollback_of_whole_release() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn scaling_does_not_restart_window() {
     for sizes in [[4, 3, 4, 3, 4], [2, 3, 2, 3, 2], [4, 5, 6, 7, 8]] {
         for mut world in [
@@ -285,6 +289,7 @@ fn rapid_edits_reach_one_canary() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn bad_secret_stops_at_first_pod() {
     for mut world in [chart(3, Reload::Confirming), group(3, Reload::Restart)] {
         world.change(Change::BadSecret);

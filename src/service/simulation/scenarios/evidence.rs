@@ -8,6 +8,7 @@ use crate::world::Edit::{New, Old, ReloadOnly, Typo, WrongPort};
 use crate::world::{CHART, Change, Image, Reload, SETUP, SecretSource, Setup, World, objects};
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn new_pod_starts_after_edit_without_evidence() {
     for base in [SETUP, CHART] {
         for (reload, has_check, edit, evidence) in [
@@ -95,6 +96,7 @@ fn rollout_restart_completes_unchecked_edit() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn gate_waits_for_secret_despite_endpoint_churn() {
     let mut world = World::new(Setup {
         replicas: 1,
@@ -149,6 +151,7 @@ fn gate_fails_if_edit_follows_harmful_secret() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn fixed_secret_retries_edit_of_same_release() {
     for reload in [Reload::Confirming, Reload::Restart] {
         for (replicas, delay) in [(1, 0), (3, 0), (3, 600)] {

@@ -185,6 +185,7 @@ fn scale_down_delays_no_edit() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn lost_node_does_not_fail_good_edit() {
     for (selections, is_deleted) in [(1, true), (3, true), (1, false), (3, false)] {
         let mut world = group(5, Reload::Confirming);
@@ -222,6 +223,7 @@ fn gate_waits_while_no_pod_is_available() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn good_edit_reaches_members_quickly() {
     for (replicas, seconds) in [(1, 10), (5, 45), (50, 75)] {
         let mut world = group(replicas, Reload::Confirming);

@@ -19,6 +19,7 @@ const QUORUM: Setup = Setup {
 };
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn follower_with_data_replaces_failed_leader() {
     for fault in [
         Change::Hang,
@@ -119,6 +120,7 @@ fn broken_leader_of_empty_group_is_replaced() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn fix_reaches_majority_after_quorum_is_lost() {
     let reloads = [Reload::Restart, Reload::Confirming, Reload::Signal];
     for (replicas, reload) in (3..=5).flat_map(|count| reloads.map(|it| (count, it))) {

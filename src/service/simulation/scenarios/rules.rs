@@ -193,6 +193,7 @@ fn unreadable_workload_is_reported_and_blocks_nothing() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn canary_goes_first_and_leader_last() {
     let mut world = World::new(Setup {
         replicas: 10,
@@ -315,6 +316,7 @@ fn restarts_time_out_in_waves_without_state() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn bad_edit_stops_at_canary_until_retry() {
     for edit in [Rejected, Typo, Unhealthy, OutOfMemory] {
         for reload in [Reload::Confirming, Reload::Signal, Reload::Restart] {
@@ -387,6 +389,7 @@ fn failed_edit_is_retried_if_stable_stops_working() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn one_member_retries_with_backoff() {
     let mut world = after(Change::Edit(Unhealthy));
     world.assert_settles(Failed, Old);
@@ -504,6 +507,7 @@ fn only_new_pod_loads_stored_copy() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn new_pod_starts_latest_without_stored_copy() {
     for (stable, error) in [
         (New, StoredCopyError::Missing),

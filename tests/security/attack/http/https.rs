@@ -94,7 +94,7 @@ fn https_probes_succeed_with_silent_connections() {
 }
 
 #[test]
-#[ignore = "needs time to run under load: run make test"]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
 fn https_probes_succeed_with_partial_handshakes() {
     assert_probes_survive_flood(OTHER, Behavior::PartialHandshake);
 }
