@@ -1,6 +1,6 @@
 //! `make bench`: measures kubesup against its performance budgets and prints the table for `tests/benches/README.md`.
 //!
-//! The benchmark uses the release binary, a real API server and real processes. Timings are medians, and ratios compare
+//! The benchmark uses the optimized binary, a real API server and real processes. Timings are medians, and ratios compare
 //! interleaved measurements. The exit status is 1 if a budget is missed.
 #![expect(
     unreachable_pub,
@@ -46,7 +46,7 @@ fn main() {
         ["bare-watch-slice", rest @ ..] => return baseline::watch_slice(rest),
         _ => {}
     }
-    // `cargo bench -- NAME` measures only the named section.
+    // `make bench PART=NAME` measures only the named section.
     let filter = args.iter().find(|word| !word.starts_with('-'));
     let parts: [Part; 9] = [
         ("footprint", footprint::measure),

@@ -38,7 +38,7 @@ const SUPERVISORS: usize = 1000;
 const MODES: [(&str, &str); 2] = [("no HTTP", "none"), ("HTTP", "127.0.0.1:0")];
 
 fn main() {
-    // `cargo bench --bench fleet -- 50 edit` runs 50 supervisors and measures only `edit` and the required `start`.
+    // `make fleet N=50 PART=edit` runs 50 supervisors and measures only `edit` and the required `start`.
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let args = arguments.iter().filter(|word| !word.starts_with('-'));
     let (numbers, names): (Vec<&String>, Vec<&String>) =

@@ -1,4 +1,5 @@
 //! Measures the writes, network traffic and duration of one canary rollout, with a real supervisor for each member.
+//! Also measures how quickly the members learn that a second edit has failed.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -22,6 +23,14 @@ const SIZES: &str = "3,10,50,200";
 /// Long enough for the largest group on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(900);
 
+/// The hook fails if the edit is the Pod's name.
+const RECONFIGURE: &str =
+    "#!/bin/sh\nread -r edit <{{pkg.svc_config_path}}/edit\n[ \"$edit\" != {{kube.pod.name}} ]\n";
+/// The time within which every member must learn of a failure, in seconds.
+const FAILURE_SECONDS: f64 = 5.0;
+/// The traffic of one rollout, in kB.
+const TRAFFIC_KB: f64 = 50_000.0;
+
 pub fn measure() -> Vec<Row> {
     // Each member needs several pipes and sockets in this process.
     let maximum = getrlimit(Resource::Nofile).maximum;
@@ -38,14 +47,14 @@ pub fn measure() -> Vec<Row> {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
-fn roll_out(size: u8) -> [Row; 4] {
+fn roll_out(size: u8) -> [Row; 5] {
     let namespace = Namespace::new(ApiServer::shared());
     let proxy = TcpProxy::to(namespace.server);
     let package = TestDir::new();
     package
         .write("config/edit", "{{cfg.edit}}")
         .write("hooks/run", "#!/bin/sh\nexec sleep 100000\n")
-        .write("hooks/reconfigure", "#!/bin/sh\n");
+        .write("hooks/reconfigure", RECONFIGURE);
     create_group(&namespace, size);
     let start = |number| {
         let builder = namespace.kubesup_via(&proxy).package(package.path());
@@ -71,27 +80,64 @@ fn roll_out(size: u8) -> [Row; 4] {
     let writes = writes(&namespace).split_off(writes_before.len());
     let count = |code| writes.iter().filter(|it| **it == code).count() as f64;
 
-    let row = |label: String, measured, unit| Row {
+    let failure = spread_failure(&namespace, &members);
+
+    let row = |label: String, measured, unit, budget| Row {
         label: label.leak(),
         measured,
         unit,
         compared: None,
-        budget: Budget::None,
+        budget,
     };
     [
         row(
             format!("rollout to {size} members: duration"),
             duration.as_secs_f64(),
             "s",
+            Budget::None,
         ),
-        row("… successful writes".to_owned(), count(200), ""),
-        row("… write conflicts".to_owned(), count(409), ""),
+        row(
+            "… successful writes".to_owned(),
+            count(200),
+            "",
+            Budget::None,
+        ),
+        row("… write conflicts".to_owned(), count(409), "", Budget::None),
         row(
             "… API server traffic".to_owned(),
             (bytes - bytes_before) as f64 / 1000.0,
             "kB",
+            Budget::AtMost(TRAFFIC_KB),
+        ),
+        row(
+            "… a failure reaches the last member".to_owned(),
+            failure.as_secs_f64(),
+            "s",
+            Budget::AtMost(FAILURE_SECONDS),
         ),
     ]
+}
+
+/// Makes an edit that fails halfway through its rollout. Returns the time from the first member's report of the failure
+/// until the last member's.
+fn spread_failure(namespace: &Namespace<'_>, members: &[Kubesup]) -> Duration {
+    // The members take turns in the order of their names.
+    let mut names: Vec<_> = (0..members.len())
+        .map(|it| format!("{SERVICE}-{it}"))
+        .collect();
+    names.sort();
+    namespace.config_map("demo-config", json!({"edit": names[names.len() / 2]}));
+    let (started, mut first) = (Instant::now(), None);
+    let mut unaware: Vec<_> = members.iter().collect();
+    while let Some(member) = unaware.first() {
+        assert!(started.elapsed() < TIMEOUT, "{}", member.log());
+        std::thread::sleep(Duration::from_millis(50));
+        unaware.retain(|it| !it.log().contains(" failed on "));
+        if unaware.len() < members.len() {
+            first.get_or_insert_with(Instant::now);
+        }
+    }
+    first.expect("a member").elapsed()
 }
 
 /// Creates the Role, the ConfigMaps, the Pods and an EndpointSlice in which all Pods are ready.

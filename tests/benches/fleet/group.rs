@@ -29,6 +29,8 @@ pub struct Group {
     namespace: Namespace<'static>,
     dir: TestDir,
     pub events: HookEvents,
+    /// The API server's CPU seconds for creating one Pod, its status and its token.
+    pub creation_cpu: f64,
     pods: usize,
     edits: Cell<u32>,
 }
@@ -53,18 +55,22 @@ impl Group {
                 "package/hooks/reconfigure",
                 &format!("#!/bin/sh\n{}\n", events.report("{{cfg.number}}")),
             );
-        let group = Group {
+        let mut group = Group {
             namespace,
             dir,
             events,
+            creation_cpu: 0.0,
             pods,
             edits: Cell::new(0),
         };
         group.edit();
         group.endpoints_without(0..0);
+        let before = cpu_seconds(group.server_pid());
         for number in 0..pods {
             group.make_pod(number);
         }
+        let count = f64::from(u32::try_from(pods).expect("a smaller number of Pods"));
+        group.creation_cpu = (cpu_seconds(group.server_pid()) - before) / count;
         group
     }
 
@@ -163,6 +169,30 @@ pub fn cpu_seconds(pid: u32) -> f64 {
     let pid = Pid::from_raw(i32::try_from(pid).expect("a pid"));
     let time = clock_getcpuclockid(pid).and_then(clock_gettime);
     Duration::from(time.expect("the process is running")).as_secs_f64()
+}
+
+/// Returns the CPU seconds of a shell that starts and exits. As with an edit, much of that time is in the kernel.
+pub fn shell_cpu_seconds() -> f64 {
+    const SHELLS: u32 = 1000;
+    let children = || {
+        let stat = std::fs::read_to_string("/proc/self/stat").expect("this process");
+        // The fields `cutime` and `cstime` count hundredths of a second. See proc_pid_stat(5).
+        let fields = stat.rsplit(')').next().expect("a name").split_whitespace();
+        let ticks = fields
+            .skip(13)
+            .take(2)
+            .map(|it| it.parse::<f64>().expect("a number"));
+        ticks.sum::<f64>() / 100.0
+    };
+    let before = children();
+    for _ in 0..SHELLS {
+        let status = Command::new("/bin/sh")
+            .args(["-c", ":"])
+            .env_clear()
+            .status();
+        assert!(status.expect("a shell").success());
+    }
+    (children() - before) / f64::from(SHELLS)
 }
 
 fn pod(number: usize) -> String {

@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::counts::{Requests, connections, spread};
-use super::group::cpu_seconds;
+use super::group::{cpu_seconds, shell_cpu_seconds};
 use super::supervisors::Supervisors;
 use super::table::Measurement;
 use crate::measure::{field, median, status};
@@ -56,12 +56,12 @@ const OUTAGE: Duration = Duration::from_secs(20);
 const STEPS: usize = 10;
 
 // These budgets come from earlier results for 1,000 Pods on two cores. `tests/benches/README.md` explains them.
-/// API server CPU time for the startup of one Pod.
-const STARTUP_CPU_MS: f64 = 11.1;
+/// API server CPU time for the startup of one Pod, as a multiple of its CPU time for creating that Pod.
+const STARTUP_CPU_RATIO: f64 = 4.0;
 /// Anonymous API server memory for one Pod.
 const SERVER_MEMORY_KIB: f64 = 450.0;
-/// Supervisor CPU time for one member and one edit.
-const EDIT_CPU_MS: f64 = 2.6;
+/// Supervisor CPU time for one member and one edit, as a multiple of the CPU time for starting a shell.
+const EDIT_CPU_RATIO: f64 = 8.0;
 /// Anonymous memory of one supervisor, as in `make bench`.
 const SUPERVISOR_MEMORY_MIB: f64 = 2.2;
 
@@ -114,9 +114,14 @@ fn start(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
     let mut results = vec![
         Measurement::new("simultaneous start: until every program runs", "s", elapsed)
             .each("ms", 1000.0),
-        Measurement::new("… API server CPU time", "s", server_after - server)
-            .each("ms", 1000.0)
-            .derived_at_most(STARTUP_CPU_MS),
+        Measurement::new("… API server CPU time", "s", server_after - server).each("ms", 1000.0),
+        Measurement::new(
+            "… compared with creating the Pods",
+            "s",
+            server_after - server,
+        )
+        .each("times", 1.0 / supervisors.group.creation_cpu)
+        .derived_at_most(STARTUP_CPU_RATIO),
         Measurement::new("… supervisor CPU time", "s", supervisor_cpu).each("ms", 1000.0),
     ];
     // An overloaded API server rejects some requests, and each retry lists again. `rollout` has the budget for lists.
@@ -215,9 +220,10 @@ fn edit(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
         Measurement::new("… median", "ms", middle),
         Measurement::new("… last supervisor", "ms", last),
         Measurement::new("… API server CPU time", "s", server).each("ms", 1000.0),
-        Measurement::new("… supervisor CPU time", "s", supervisor_cpu)
-            .each("ms", 1000.0)
-            .derived_at_most(EDIT_CPU_MS),
+        Measurement::new("… supervisor CPU time", "s", supervisor_cpu).each("ms", 1000.0),
+        Measurement::new("… compared with starting a shell", "s", supervisor_cpu)
+            .each("times", 1.0 / shell_cpu_seconds())
+            .derived_at_most(EDIT_CPU_RATIO),
     ]
 }
 
