@@ -38,13 +38,13 @@ jobs:
       - name: Build and run the command
         run: |
           . release/common.sh
-          KUBESUP_RELEASE_IMAGE=$image cargo build --locked --release --package kubesup --bin kubesup
-          target/release/kubesup render -f examples/demo --no-render
-          target/release/kubesup rbac --help | grep -F "$image"
+          KUBESUP_RELEASE_IMAGE=$image cargo build --locked --profile dist --package kubesup --bin kubesup
+          target/dist/kubesup render -f examples/demo --no-render
+          target/dist/kubesup rbac --help | grep -F "$image"
       - uses: actions/upload-artifact@v4
         with:
           name: darwin-${{ matrix.architecture }}
-          path: target/release/kubesup
+          path: target/dist/kubesup
           if-no-files-found: error
 
   build:

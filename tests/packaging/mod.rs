@@ -1,5 +1,6 @@
 //! Tests the images, manifests, chart, examples and release files that the project ships.
 
+mod build;
 mod example_nginx;
 mod image;
 mod install;
