@@ -13,10 +13,11 @@ use tokio::time::Instant;
 const MAX_SMALL_GROUP: usize = 50;
 
 /// The number of rows that can change within [`WINDOW`] while the state counts as quiet.
-/// If slots become free less often, the watch is cheap, and it passes each slot on sooner.
-const MAX_QUIET_ROWS: usize = 10;
+/// In a slower rollout, the watch costs less than the reads, and passes each slot on sooner. The limit must be low,
+/// because 200 watches on two cores slow a rollout down to two rows per second.
+const MAX_QUIET_ROWS: usize = 4;
 
-const WINDOW: Duration = Duration::from_secs(2);
+const WINDOW: Duration = Duration::from_secs(4);
 
 /// The recent changes to the rows of a group.
 #[derive(Debug, Default)]
@@ -100,7 +101,7 @@ mod tests {
 
     #[test]
     fn slow_rollout_keeps_watching() {
-        let observations: Vec<_> = (0..).step_by(250).zip(0..200).collect();
+        let observations: Vec<_> = (0..).step_by(1_000).zip(0..200).collect();
         assert!(!observe(200, &observations).contains(&true));
     }
 
@@ -108,11 +109,11 @@ mod tests {
     fn activity_is_high_until_quiet_window() {
         let observations = [
             (0, 0),
-            (500, 10),
-            (550, 11),
+            (500, 4),
+            (550, 5),
             (2_000, 30),
-            (3_900, 31),
-            (4_000, 31),
+            (5_900, 31),
+            (6_000, 31),
         ];
         assert_eq!(
             observe(200, &observations),
