@@ -53,6 +53,8 @@ fn roll_out(size: u8) -> [Row; 5] {
     let package = TestDir::new();
     package
         .write("config/edit", "{{cfg.edit}}")
+        // Without a check, an edit does not become stable.
+        .write("hooks/check", "#!/bin/sh\n")
         .write("hooks/run", "#!/bin/sh\nexec sleep 100000\n")
         .write("hooks/reconfigure", RECONFIGURE);
     create_group(&namespace, size);
@@ -182,8 +184,8 @@ fn wait_for_completion(namespace: &Namespace<'_>, size: u8, previous: &Value) ->
         let state: Value = serde_json::from_str(text.map_or("null", String::as_str)).expect("JSON");
         let group = &state["group"];
         assert!(
-            group["stage"]["failed"].is_null(),
-            "the rollout failed: {group}"
+            group["stage"]["failed"].is_null() && group["stage"] != "unconfirmed",
+            "the rollout cannot complete: {group}"
         );
         let rows = group["rows"].as_array().into_iter().flatten();
         let updated: usize = rows
