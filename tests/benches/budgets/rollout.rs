@@ -28,8 +28,9 @@ const RECONFIGURE: &str =
     "#!/bin/sh\nread -r edit <{{pkg.svc_config_path}}/edit\n[ \"$edit\" != {{kube.pod.name}} ]\n";
 /// The time within which every member must learn of a failure, in seconds.
 const FAILURE_SECONDS: f64 = 5.0;
-/// The traffic of one rollout, in kB.
-const TRAFFIC_KB: f64 = 50_000.0;
+/// The traffic of one rollout, in kB. The reads of 200 members cause more traffic on a slower machine, but their watches
+/// would cause 360 MB on any machine.
+const TRAFFIC_KB: f64 = 100_000.0;
 
 pub fn measure() -> Vec<Row> {
     // Each member needs several pipes and sockets in this process.
@@ -122,24 +123,37 @@ fn roll_out(size: u8) -> [Row; 5] {
 
 /// Makes an edit that fails halfway through its rollout. Returns the time from the first member's report of the failure
 /// until the last member's.
+///
+/// A member that has applied the edit logs the failure only after its own rollback, so only the other members count.
+/// They observe the state in the same way.
 fn spread_failure(namespace: &Namespace<'_>, members: &[Kubesup]) -> Duration {
     // The members take turns in the order of their names.
     let mut names: Vec<_> = (0..members.len())
         .map(|it| format!("{SERVICE}-{it}"))
         .collect();
     names.sort();
-    namespace.config_map("demo-config", json!({"edit": names[names.len() / 2]}));
-    let (started, mut first) = (Instant::now(), None);
-    let mut unaware: Vec<_> = members.iter().collect();
-    while let Some(member) = unaware.first() {
-        assert!(started.elapsed() < TIMEOUT, "{}", member.log());
+    let edit = &names[names.len() / 2];
+    namespace.config_map("demo-config", json!({"edit": edit}));
+    let has_reported = |member: &Kubesup| member.log().contains(" failed on Pod ");
+    let started = Instant::now();
+    let pause = || {
+        assert!(
+            started.elapsed() < TIMEOUT,
+            "a member has not reported the failure"
+        );
         std::thread::sleep(Duration::from_millis(50));
-        unaware.retain(|it| !it.log().contains(" failed on "));
-        if unaware.len() < members.len() {
-            first.get_or_insert_with(Instant::now);
-        }
+    };
+    while !members.iter().any(has_reported) {
+        pause();
     }
-    first.expect("a member").elapsed()
+    let first = Instant::now();
+    while !members
+        .iter()
+        .all(|it| has_reported(it) || it.read("config/edit") == *edit)
+    {
+        pause();
+    }
+    first.elapsed()
 }
 
 /// Creates the Role, the ConfigMaps, the Pods and an EndpointSlice in which all Pods are ready.

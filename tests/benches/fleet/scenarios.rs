@@ -57,13 +57,13 @@ const STEPS: usize = 10;
 
 // These budgets come from earlier results for 1,000 Pods on two cores. `tests/benches/README.md` explains them.
 /// API server CPU time for the startup of one Pod, as a multiple of its CPU time for creating that Pod.
-const STARTUP_CPU_RATIO: f64 = 4.0;
+const STARTUP_CPU_RATIO: f64 = 2.2;
 /// Anonymous API server memory for one Pod.
 const SERVER_MEMORY_KIB: f64 = 450.0;
 /// Supervisor CPU time for one member and one edit, as a multiple of the CPU time for starting a shell.
-const EDIT_CPU_RATIO: f64 = 8.0;
-/// Anonymous memory of one supervisor, as in `make bench`.
-const SUPERVISOR_MEMORY_MIB: f64 = 2.2;
+const EDIT_CPU_RATIO: f64 = 6.0;
+/// Anonymous memory of one supervisor, as a multiple of that of a single supervisor, which `make bench` limits.
+const SUPERVISOR_MEMORY_RATIO: f64 = 1.2;
 
 /// The budget for the time from the readiness of a restarted API server until all Pods are up to date. The backoff of
 /// a watch takes up to 9 s, and the lists of 1,000 Pods take about 10 s on two cores.
@@ -191,7 +191,7 @@ fn memory(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
     let mean = |index: usize| supervisors.mean(|pid| memory_of(pid)[index]);
     vec![
         Measurement::new("memory per supervisor, PSS", "MiB", mean(0)).at_most(3.0),
-        Measurement::new("… anonymous", "MiB", mean(1)).at_most(SUPERVISOR_MEMORY_MIB),
+        Measurement::new("… anonymous", "MiB", mean(1)).derived_at_most(SUPERVISOR_MEMORY_RATIO),
     ]
 }
 
