@@ -27,7 +27,7 @@ STOP_SIGNALS = [signal.SIGHUP, signal.SIGINT, signal.SIGTERM]
 TEMP_PARENTS = ["/tmp", "/dev/shm", "target/tmp"]
 # The unit tests of these crates only compute.
 COMPUTING = re.compile(r"kubesup_(election|lifecycle|render|rollout|service|settings|state)-")
-# These black-box tests wait for a minute or more, or share the browser. In the main queue, they would leave the CPUs idle.
+# These black-box tests wait for a long time or share the browser. In the main queue, they would leave the CPUs idle.
 WAITING = re.compile(
     "api_outage::|idle_group::|page::|demo_cluster::|openapi::schemathesis|secrecy::secret_in_program_output"
     "|signals::forwards_signals_to_group|unread_output::|success::edit_that_hangs_each_new_leader"

@@ -83,14 +83,14 @@ mod tests {
     }
 
     /// Records each time in milliseconds with its number of slot holders, and returns the result after each.
-    fn observe(size: usize, observations: &[(u64, usize)]) -> Vec<bool> {
+    fn observe(size: usize, states: &[(u64, usize)]) -> Vec<bool> {
         let (mut activity, start) = (Activity::default(), Instant::now());
         let record = |(millis, holders): &(u64, usize)| {
             let now = start + Duration::from_millis(*millis);
             activity.record(&rows(size, *holders), now);
             activity.is_high()
         };
-        observations.iter().map(record).collect()
+        states.iter().map(record).collect()
     }
 
     #[test]
@@ -101,13 +101,13 @@ mod tests {
 
     #[test]
     fn slow_rollout_keeps_watching() {
-        let observations: Vec<_> = (0..).step_by(1_000).zip(0..200).collect();
-        assert!(!observe(200, &observations).contains(&true));
+        let states: Vec<_> = (0..).step_by(1_000).zip(0..200).collect();
+        assert!(!observe(200, &states).contains(&true));
     }
 
     #[test]
     fn activity_is_high_until_quiet_window() {
-        let observations = [
+        let states = [
             (0, 0),
             (500, 4),
             (550, 5),
@@ -116,7 +116,7 @@ mod tests {
             (6_000, 31),
         ];
         assert_eq!(
-            observe(200, &observations),
+            observe(200, &states),
             [false, false, true, true, true, false]
         );
     }
