@@ -187,7 +187,8 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
 def print_logs_in_ci(directory: Path) -> None:
     # CI discards the directory.
     if os.environ.get("CI"):
-        for file in [directory / "timeline", *sorted(directory.glob("*.log"))]:
+        # The timeline has the failed requests. It comes last, because a truncated log may show only its end.
+        for file in [*sorted(directory.glob("*.log")), directory / "timeline"]:
             print(f"--- {file.name}", *file.read_text(errors="replace").splitlines()[-80:], sep="\n")
 
 

@@ -37,11 +37,18 @@ def http_get(path: str) -> Request:
     return request
 
 
-def nats_publish(connection: socket.socket) -> str:
-    """Publishes a message, which the server maps to a subject with the name of the edit."""
-    connection.sendall(b"CONNECT {}\r\nSUB * 1\r\nPUB question 0\r\n\r\n")
+def nats_ping(connection: socket.socket) -> str:
+    """Completes a client's handshake. The server's greeting advertises a host with the name of the edit.
+
+    The client publishes nothing, because NATS 2.9 can lose a message during a reload, even without kubesup.
+    """
+    connection.sendall(b'CONNECT {"verbose": false}\r\nPING\r\n')
     with connection.makefile("rb") as stream:
-        return find_edit(next((line for line in stream if line.startswith((b"MSG", b"-ERR"))), b""))
+        greeting = stream.readline()
+        reply = next((line for line in stream if line.startswith((b"PONG", b"-ERR"))), b"")
+    if not reply.startswith(b"PONG"):
+        raise InvalidResponse(f"expected PONG, received {reply!r}")
+    return find_edit(greeting)
 
 
 def redis_config(connection: socket.socket) -> str:
@@ -97,7 +104,7 @@ NATS = Program(
         "reconfigure": "signal:HUP",
         "reconfigure-confirm": "output:Reloaded server configuration",
     },
-    request=nats_publish,
+    request=nats_ping,
 )
 PROMETHEUS = Program(
     values="prometheus",

@@ -6,5 +6,5 @@ files:
   nats.conf: |
     port: 8080
     http_port: 8222
-    mappings: {question: edit-{{ .Values.edit }}}
+    client_advertise: "edit-{{ .Values.edit }}:8080"
     {{ .Values.config }}
