@@ -104,6 +104,12 @@ impl GroupRollout {
         format!("ConfigMap {}/{}", self.namespace, self.name)
     }
 
+    pub(super) fn watch_key(&self) -> WatchKey {
+        WatchKey::RolloutState {
+            name: self.name.clone(),
+        }
+    }
+
     /// Watches the metadata of the state object until the stream is dropped. The stored copy is not transferred.
     pub fn watch(
         &self,
@@ -114,9 +120,7 @@ impl GroupRollout {
             namespace: self.namespace.clone(),
             ..PodIdentity::default()
         };
-        let key = WatchKey::RolloutState {
-            name: self.name.clone(),
-        };
+        let key = self.watch_key();
         let (sender, mut receiver) = mpsc::channel(1);
         let watching = stream::once(watch_one(connection, identity, key, sender, freshness));
         let this = self.clone();

@@ -14,12 +14,12 @@ use tokio::time::{Instant, timeout};
 
 use self::activity::Activity;
 use super::client::Connection;
-use super::freshness::Freshness;
+use super::freshness::{Freshness, Recorder};
 use super::rollout::{ErrorKind, GroupRollout, RolloutError, StateUpdate, StoredState};
 use super::workload::Workloads;
 
 /// The random delay between two reads of a state that changes quickly, in milliseconds.
-/// A failure must reach every member within five seconds.
+/// A failure must reach every member within five seconds, and the leader waits only that long for its followers.
 const READ_DELAY_MILLIS: Range<u64> = 1_000..2_000;
 
 /// Serves rollout requests until the future is dropped. Does nothing unless the service requests the watch.
@@ -87,6 +87,7 @@ async fn observe(
     has_written: &Notify,
     events: &mpsc::Sender<RolloutEvent>,
 ) {
+    let recorder = Recorder::new(rollout.watch_key(), freshness.clone());
     loop {
         let mut activity = Activity::default();
         let mut updates = rollout.watch(connection.clone(), freshness.clone()).boxed();
@@ -104,6 +105,8 @@ async fn observe(
                 // The watch reports the error, and retries with backoff.
                 break;
             };
+            // Otherwise, the status and the metrics would report a stale watch during a long rollout.
+            recorder.record_contact();
             report(StateUpdate::Seen(Ok(state)), &mut activity, events).await;
         }
     }

@@ -1,5 +1,6 @@
 //! Tests how a member of a large group observes a state that changes quickly.
 
+use kubesup_cluster::freshness::Freshness;
 use kubesup_cluster::timeouts::Timeouts;
 use kubesup_cluster::{client, rollout_task};
 use kubesup_rollout::{Cause, Failure, Group as Record, RolloutWatchUpdate, Stage};
@@ -20,6 +21,7 @@ struct Member {
     _runtime: tokio::runtime::Runtime,
     _requests: mpsc::Sender<RolloutRequest>,
     events: mpsc::Receiver<RolloutEvent>,
+    freshness: watch::Receiver<Freshness>,
     /// The version and the record of each state that the task has reported.
     seen: Vec<(u64, Record)>,
     /// The last watch error that the task has reported, unless the watch has recovered.
@@ -39,18 +41,20 @@ impl Member {
             owner: None,
         };
         requests.try_send(first).expect("an empty queue");
+        let (recorder, freshness) = watch::channel(Freshness::default());
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         runtime.spawn(rollout_task::run(
             connection.expect("a connection"),
             group.namespace.name.clone(),
             receiver,
             sender,
-            watch::Sender::default(),
+            recorder,
         ));
         Member {
             _runtime: runtime,
             _requests: requests,
             events,
+            freshness,
             seen: Vec::new(),
             error: None,
         }
@@ -150,4 +154,21 @@ fn member_reports_failed_read_and_recovery() {
     wait_until("the recovery", &mut error, Option::is_none);
     group.store(large_record("new"));
     member.wait_for("the last write", |it| it.target == revision("new"));
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn read_counts_as_contact() {
+    let group = Group::new();
+    let mut member = start_busy_member(&group);
+    let last_contact = |member: &Member| {
+        let watches = &member.freshness.borrow().watches;
+        assert_eq!(watches.len(), 1);
+        watches.values().find_map(|watch| watch.last_contact)
+    };
+
+    let before = last_contact(&member);
+    group.store(large_record("new"));
+    member.wait_for("the last write", |it| it.target == revision("new"));
+    assert!(last_contact(&member) > before);
 }
