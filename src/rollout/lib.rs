@@ -140,7 +140,9 @@ pub use state::{
     Canary, CommandError, Context, Failure, Group, Load, Outcome, Rejection, Role, RolloutPhase,
     RolloutState, Row, Slot, StableTemplate, Stage, StateError,
 };
-pub use summary::{MAX_MEMBERS, MemberSummary, Peer, Problem, Summary, Verdict, Wait};
+pub use summary::{
+    MAX_MEMBERS, MAX_SMALL_GROUP, MemberSummary, Peer, Problem, Summary, Verdict, Wait,
+};
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 
 /// The annotation that contains the [`RolloutState`].

@@ -6,11 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_rollout::{PodId, Row};
+use kubesup_rollout::{MAX_SMALL_GROUP, PodId, Row};
 use tokio::time::Instant;
-
-/// The size of the largest group that always watches its state. Its rollout causes about 13 MB of traffic.
-const MAX_SMALL_GROUP: usize = 50;
 
 /// The number of rows that can change within [`WINDOW`] while the state counts as quiet.
 /// In a slower rollout, the watch costs less than the reads, and passes each slot on sooner. The limit must be low,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Member;
 use crate::client::Urgency;
-use crate::{Peer, Request, Row, Stage};
+use crate::{MAX_SMALL_GROUP, Peer, Request, Row, Stage};
 
 /// The delay between the writes of members with consecutive ranks.
 /// A write usually reaches the other members' watches within this time.
@@ -13,6 +13,9 @@ const RANK_DELAY: Duration = Duration::from_millis(100);
 /// The additional delay of the leader's writes. A member that is down waits twice as long.
 /// The available followers claim first even if their watches are slower.
 const LEADER_DELAY: Duration = Duration::from_secs(1);
+
+/// Replaces [`LEADER_DELAY`] in a group whose members may read the state periodically. It allows for two reads.
+const LARGE_GROUP_LEADER_DELAY: Duration = Duration::from_secs(5);
 
 impl Member {
     /// Returns the request to send now.
@@ -57,13 +60,18 @@ impl Member {
             peer.is_available() && theirs.map(progress) == row.map(progress)
         };
         let mut delay = RANK_DELAY * self.rank(is_rival);
+        let leader_delay = if self.roster.peers().len() > MAX_SMALL_GROUP {
+            LARGE_GROUP_LEADER_DELAY
+        } else {
+            LEADER_DELAY
+        };
         let mut others = self.roster.peers().iter();
         if others.any(|peer| peer.id != self.config.id && peer.is_available()) {
             if self.is_down() && group.is_none_or(|it| it.stage != Stage::Repairing) {
                 delay += RANK_DELAY * u32::try_from(self.roster.size()).unwrap_or(0);
-                delay += LEADER_DELAY * 2;
+                delay += leader_delay * 2;
             } else if self.local.leader {
-                delay += LEADER_DELAY;
+                delay += leader_delay;
             }
         }
         Urgency::After(delay)

@@ -210,6 +210,25 @@ fn canary_goes_first_and_leader_last() {
     assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutComplete"]);
 }
 
+/// The followers' state is up to 1.8 s old, as it is between two reads.
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn leader_of_large_group_waits_for_stale_followers() {
+    let mut world = World::new(Setup {
+        replicas: 53,
+        has_leader: true,
+        budget: Count(1),
+        ..SETUP
+    });
+    let leader = world.leader().unwrap();
+    world.change(Change::Edit(New));
+    world.within(300, |it| it.log.selectors(New).len() >= 40);
+    world.setup.latency = std::time::Duration::from_millis(600);
+    world.within(300, |it| it.log.selectors(New).contains(&leader));
+    assert_eq!(world.leader(), Some(leader));
+    assert_eq!(world.log.selectors(New).len(), 53);
+}
+
 #[test]
 fn unready_pod_neither_blocks_nor_fails_reload() {
     for pod in 0..3 {
