@@ -57,7 +57,7 @@ image: ## Build the kubesup and demo images in target/image, without Docker
 	@$(MAKE) --no-print-directory build demo-program
 	release/images.sh $(binaries) target/image
 
-install: build ## Install the image's binary as the kubesup command, in ~/.cargo/bin
+install: build ## Install the kubesup command in ~/.cargo/bin, with the build of make image
 	install -D -t "$(cargo_home)/bin" $(binaries)/kubesup
 
 ##@ After each change
@@ -172,7 +172,7 @@ fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [P
 
 ##@ Build and release
 
-build: ## Build the static binary quickly: target/<host>/release/kubesup
+build: ## Build the static binary: target/<host>/release/kubesup
 	$(static) $(program) --profile $(PROFILE) $(linked)
 
 build-optimized: ## Build the smaller and faster binary of a release: target/<host>/dist/kubesup
