@@ -12,10 +12,12 @@ use crate::support::package::TestDir;
 
 /// Enough samples for a stable median on a busy machine.
 const EDITS: u32 = 60;
+/// The default of the setting `debounce`.
+const DEBOUNCE_MILLIS: f64 = 50.0;
 
 pub fn measure() -> Vec<Row> {
     let (immediate, baseline_ms) = edits(Some("0s"));
-    let (debounced, _) = edits(None);
+    let (debounced, second_baseline_ms) = edits(None);
     vec![
         Row {
             label: "ConfigMap edit → `reconfigure` hook running, no debounce",
@@ -28,8 +30,11 @@ pub fn measure() -> Vec<Row> {
             label: "ConfigMap edit → `reconfigure` hook running, defaults",
             measured: debounced,
             unit: "ms",
-            compared: None,
-            budget: Budget::AtMost(100.0),
+            compared: Some((
+                second_baseline_ms + DEBOUNCE_MILLIS,
+                "the same watcher, plus the debounce period",
+            )),
+            budget: Budget::TimesCompared(1.5),
         },
     ]
 }

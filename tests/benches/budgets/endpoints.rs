@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
 
-use super::measure::{Budget, Row, cpu_time, millis, resident};
+use super::measure::{Budget, Row, cpu_time, median, millis, resident};
 use crate::support::api_server::ApiServer;
 use crate::support::kubesup::Kubesup;
 use crate::support::namespace::{Namespace, SERVICE};
@@ -18,43 +19,47 @@ const ENDPOINTS_PER_SLICE: usize = 100;
 const CHANGES: u32 = 10;
 const LIST: &str = "{{#each svc.members}}{{sys.ip}}\n{{/each}}";
 
-pub fn measure() -> Vec<Row> {
-    let names = [
-        (
-            "10,000 endpoints, no template lists them: memory",
-            "… one endpoint change",
-        ),
-        (
-            "10,000 endpoints, a template lists them: memory",
-            "… one endpoint change",
-        ),
-        (
-            "1,000 endpoints, a template lists them: memory",
-            "… one endpoint change",
-        ),
-    ];
-    let cases = [(10_000, None), (10_000, Some(LIST)), (1_000, Some(LIST))];
-    let budgets = [(32.0, 20.0), (192.0, 250.0), (32.0, 25.0)];
-    let mut rows = Vec::new();
-    for ((count, template), ((memory, change), (memory_budget, change_budget))) in
-        cases.into_iter().zip(names.into_iter().zip(budgets))
-    {
-        let (measured_memory, measured_change) = group(count, template);
-        let row = |what, measured, unit, limit| Row {
-            label: what,
-            measured,
-            unit,
-            compared: None,
-            budget: Budget::AtMost(limit),
-        };
-        rows.push(row(memory, measured_memory, "MiB", memory_budget));
-        rows.push(row(change, measured_change, "ms of CPU", change_budget));
-    }
-    rows
+/// A group to measure, and its budgets.
+struct Case {
+    label: &'static str,
+    count: usize,
+    template: Option<&'static str>,
+    max_memory_mib: f64,
+    /// The CPU time for one change, as a multiple of the result of [`parse_slices`].
+    max_cpu_ratio: f64,
 }
 
-/// Returns kubesup's resident memory in MiB and CPU time in ms for one change, in a group of `count` endpoints.
-fn group(count: usize, template: Option<&str>) -> (f64, f64) {
+const CASES: [Case; 3] = [
+    Case {
+        label: "10,000 endpoints, no template lists them: memory",
+        count: 10_000,
+        template: None,
+        max_memory_mib: 32.0,
+        max_cpu_ratio: 0.2,
+    },
+    Case {
+        label: "10,000 endpoints, a template lists them: memory",
+        count: 10_000,
+        template: Some(LIST),
+        max_memory_mib: 192.0,
+        max_cpu_ratio: 3.5,
+    },
+    Case {
+        label: "1,000 endpoints, a template lists them: memory",
+        count: 1_000,
+        template: Some(LIST),
+        max_memory_mib: 32.0,
+        max_cpu_ratio: 3.5,
+    },
+];
+
+pub fn measure() -> Vec<Row> {
+    CASES.iter().flat_map(group).collect()
+}
+
+/// Returns kubesup's resident memory, and its CPU time for one change.
+fn group(case: &Case) -> [Row; 2] {
+    let count = case.count;
     let namespace = Namespace::new(ApiServer::shared());
     namespace.grant(&[]);
     namespace.put::<Service>(
@@ -65,20 +70,46 @@ fn group(count: usize, template: Option<&str>) -> (f64, f64) {
     }
     namespace.pod(json!({}));
     let package = demo_package();
-    if let Some(template) = template {
+    if let Some(template) = case.template {
         package.write("config/peers", template);
         package.write("hooks/reconfigure", "#!/bin/sh\n");
     }
     let kubesup = start(&namespace, &package, count);
-    let before = cpu_time(kubesup.pid());
+    let slice = endpoint_slice(&namespace, SERVICE, 0, true).to_string();
+    let (mut changes, mut baselines) = (Vec::new(), Vec::new());
     for change in 0..CHANGES {
+        let before = cpu_time(kubesup.pid());
         put_slice(&namespace, 0, change % 2 == 1);
-        // Wait longer than the debounce period so that each change is rendered separately.
-        std::thread::sleep(Duration::from_millis(400));
+        wait_idle(&kubesup);
+        changes.push(millis(cpu_time(kubesup.pid()).saturating_sub(before)));
+        baselines.push(millis(parse_slices(&slice, count / ENDPOINTS_PER_SLICE)));
     }
-    wait_idle(&kubesup);
-    let change = millis(cpu_time(kubesup.pid()).saturating_sub(before)) / f64::from(CHANGES);
-    (resident(kubesup.pid()), change)
+    [
+        Row {
+            label: case.label,
+            measured: resident(kubesup.pid()),
+            unit: "MiB",
+            compared: None,
+            budget: Budget::AtMost(case.max_memory_mib),
+        },
+        Row {
+            label: "… one endpoint change",
+            measured: median(changes),
+            unit: "ms of CPU",
+            compared: Some((median(baselines), "parsing all endpoints")),
+            budget: Budget::TimesCompared(case.max_cpu_ratio),
+        },
+    ]
+}
+
+/// Returns the CPU time for parsing `count` copies of a slice. Like a render, this work mostly allocates memory.
+fn parse_slices(slice: &str, count: usize) -> Duration {
+    let now =
+        || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).expect("a positive time");
+    let before = now();
+    let parse = |_| serde_json::from_str(slice).expect("JSON");
+    std::hint::black_box((0..count).map(parse).collect::<Vec<Value>>());
+    now().saturating_sub(before)
 }
 
 fn start(namespace: &Namespace<'_>, package: &TestDir, count: usize) -> Kubesup {

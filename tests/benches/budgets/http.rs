@@ -11,8 +11,9 @@ use crate::support::kubesup::Kubesup;
 use crate::support::package::{TestDir, demo_package};
 
 const CONNECTIONS: usize = 8;
-const ROUNDS: u32 = 7;
-const ROUND: Duration = Duration::from_millis(700);
+/// The rounds are short, so that a change in the machine's speed affects both servers.
+const ROUNDS: u32 = 51;
+const ROUND: Duration = Duration::from_millis(150);
 
 pub fn measure() -> Vec<Row> {
     let (package, local) = (demo_package(), TestDir::new());

@@ -39,29 +39,23 @@ pub fn measure() -> Vec<Row> {
         http.push(accepted);
         run.push(ran);
         cluster.push(start(namespace.kubesup().package(package.path()), &notifier).1);
-        init.extend(tini());
+        init.push(tini());
     }
-    let tini = (!init.is_empty()).then(|| (median(init), "`tini -- true`, start to exit"));
-    let row = |what, measured, compared, budget| Row {
+    let tini = (median(init), "`tini -- true`, start to exit");
+    let row = |what, measured, ratio| Row {
         label: what,
         measured,
         unit: "ms",
-        compared,
-        budget: Budget::AtMost(budget),
+        compared: Some(tini),
+        budget: Budget::TimesCompared(ratio),
     };
     vec![
-        row("start → HTTP up (local mode)", median(http), tini, 10.0),
-        row(
-            "start → run hook executed (local mode)",
-            median(run),
-            tini,
-            30.0,
-        ),
+        row("start → HTTP up (local mode)", median(http), 3.5),
+        row("start → run hook executed (local mode)", median(run), 7.0),
         row(
             "start → run hook executed (real API server)",
             median(cluster),
-            None,
-            150.0,
+            12.0,
         ),
     ]
 }
@@ -84,13 +78,14 @@ fn start(kubesup: Builder, notifier: &FifoNotifier) -> (f64, f64) {
     (millis(accepted - started_at), millis(ran - started_at))
 }
 
-/// Returns the total run time of tini in milliseconds, or `None` if tini is not installed.
-fn tini() -> Option<f64> {
+/// Returns the total run time of tini in milliseconds.
+fn tini() -> f64 {
     let started_at = Instant::now();
     let status = Command::new("tini")
         .args(["-s", "--", "true"])
         .stderr(Stdio::null())
         .status()
-        .ok()?;
-    status.success().then(|| millis(started_at.elapsed()))
+        .expect("tini is in PATH");
+    assert!(status.success(), "tini failed: {status}");
+    millis(started_at.elapsed())
 }
