@@ -91,9 +91,14 @@ async fn observe(
     loop {
         let mut activity = Activity::default();
         let mut updates = rollout.watch(connection.clone(), freshness.clone()).boxed();
-        while !activity.is_high()
+        // Only the watch that reported an error reports the recovery, and its states can arrive first.
+        let mut has_error = false;
+        while (has_error || !activity.is_high())
             && let Some(update) = updates.next().await
         {
+            if let StateUpdate::WatchError(error) = &update {
+                has_error = error.is_some();
+            }
             report(update, &mut activity, events).await;
         }
         drop(updates);
@@ -119,7 +124,6 @@ async fn report(update: StateUpdate, activity: &mut Activity, events: &mpsc::Sen
     {
         activity.record(&group.rows, Instant::now());
     } else {
-        // After an error, the watch must continue until it has reported its recovery.
         *activity = Activity::default();
     }
     let _service_exited = events.send(event(update)).await;

@@ -14,7 +14,7 @@ use crate::{
 pub const MAX_MEMBERS: usize = 200;
 
 /// The size of the largest group whose members always watch the state. Its rollout causes about 16 MB of traffic.
-/// In a larger group, a member can read the state periodically instead, so its copy can be two seconds old.
+/// In a larger group, a member can read the state instead, with up to two seconds between reads.
 pub const MAX_SMALL_GROUP: usize = 50;
 
 /// A Pod in the EndpointSlices of the peer Service.

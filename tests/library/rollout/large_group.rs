@@ -121,8 +121,8 @@ fn member_skips_versions_but_observes_failure() {
         reason: "the program exited".to_owned(),
         cause: Cause::Exit,
     });
-    group.store(failed.clone());
     let before = watches(&group);
+    group.store(failed.clone());
     member.wait_for("the failure", |it| it.failure().is_some());
 
     wait_until("a new watch", || watches(&group), |count| *count > before);
@@ -140,18 +140,21 @@ fn member_reports_failed_read_and_recovery() {
     let mut member = start_busy_member(&group);
     let mut writes = 1_000;
     // The writes keep the member from returning to a watch, which would outlast the permission.
-    let mut error = || {
+    let mut write = || {
         writes += 1;
         group.store(large_record(&writes.to_string()));
         member.receive();
-        member.error.clone()
+        (member.error.clone(), member.seen.len())
     };
 
     group.grant(&["patch"]);
-    let denied = wait_until("the error", &mut error, Option::is_some);
+    let (denied, seen) = wait_until("the error", &mut write, |(error, _)| error.is_some());
     assert!(denied.is_some_and(|it| it.contains("403 forbidden")));
+    // Each retry now lists a very different state, and then fails again.
+    group.grant(&["list", "patch"]);
+    wait_until("two lists", &mut write, |(_, count)| *count >= seen + 2);
     group.grant(&["list", "watch", "patch"]);
-    wait_until("the recovery", &mut error, Option::is_none);
+    wait_until("the recovery", &mut write, |(error, _)| error.is_none());
     group.store(large_record("new"));
     member.wait_for("the last write", |it| it.target == revision("new"));
 }
