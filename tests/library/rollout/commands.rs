@@ -172,6 +172,14 @@ fn wait_fails_only_for_live_revision_or_timeout() {
         1,
         "run kubectl logs demo-2.\nAll 3 Pods run the previous configuration, and new Pods start with it.",
     );
+    // An earlier edit never became stable, so its members must roll back too.
+    group.store(Record {
+        stage: failed().stage,
+        ..record("old", "new", &[("superseded", None), OLD, OLD])
+    });
+    let outcome = group.run(&["status", "--wait"]);
+    assert_outcome(&outcome, 1, "and is being rolled back");
+    assert_outcome(&outcome, 1, "So far, 2 of 3 Pods run the previous");
     group.store(Record {
         stage: failed().stage,
         ..record("old", "new", &[NEW, ("old", Some(Slot::Restart)), OLD])

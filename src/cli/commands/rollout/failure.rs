@@ -1,6 +1,6 @@
 //! Describes a failed change: the outcome, the program's own error, and what the Pods run now.
 
-use kubesup_rollout::{Cause, Group, Load, Verdict};
+use kubesup_rollout::{Cause, Group, Load, Row, Verdict};
 use kubesup_settings::printable;
 
 use super::report::Report;
@@ -41,17 +41,18 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let pod = &failure.pod;
     let members = &report.summary.members;
     let rows = || members.iter().filter_map(|member| member.row);
-    let is_returning = rows().any(|row| row.revision == group.target || row.slot.is_some());
-    let outcome = if is_returning {
-        "is being rolled back"
-    } else {
+    // A member can also have an earlier edit that never became stable.
+    let has_returned =
+        |row: &Row| row.is_fallback && row.revision != group.target && row.slot.is_none();
+    let outcome = if rows().all(|row| has_returned(&row)) {
         "was rolled back"
+    } else {
+        "is being rolled back"
     };
     let edited = edited(report, group);
     let lead = format!("The edit to {edited} failed on {pod} and {outcome}");
     let mut lines = cause_lines(&lead, &failure.reason, &report.details.program_error, pod);
-    let returned = rows().filter(|row| row.revision != group.target && row.slot.is_none());
-    let running = match (returned.count(), members.len()) {
+    let running = match (rows().filter(has_returned).count(), members.len()) {
         (_, 0) => "No Pod is left to run".to_owned(),
         (1, 1) => "The only Pod runs".to_owned(),
         (returned, all) if returned == all => format!("All {all} Pods run"),
