@@ -116,7 +116,7 @@ fn annotation_export_and_template_snippets_work_together() {
         config_map("web-config", json!({})),
         config_map("web-hooks", json!({"run": "#!/bin/sh\nexec sleep 1000\n"})),
         config_map(
-            "dns-templates",
+            "web-templates",
             json!({"servers.conf": template, "app.conf": "", "nginx.conf": ""}),
         ),
         config_map("kubesup.web.default.rollout", json!({})),
@@ -156,7 +156,7 @@ fn annotation_export_and_template_snippets_work_together() {
     let servers = servers.expect("a file");
     // The first port comes from the Service's export annotation.
     for line in [
-        "TXT \"postgres.default.svc:6432\"",
+        "Database postgres.default.svc:6432;",
         "server 10.0.0.1:80;",
         "server 10.0.0.1:81;",
     ] {
