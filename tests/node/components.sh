@@ -44,6 +44,8 @@ state = "/run/containerd"
   path = "$work/opt"
 [plugins."io.containerd.cri.v1.images".pinned_images]
   sandbox = "docker.io/library/pause:node"
+[plugins."io.containerd.cri.v1.images".registry]
+  config_path = "$work/conf/registries"
 [plugins."io.containerd.cri.v1.runtime"]
   disable_apparmor = true
   restrict_oom_score_adj = true
@@ -119,6 +121,7 @@ containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 imageGCHighThresholdPercent: 100
 imageGCLowThresholdPercent: 99
 evictionHard: {memory.available: 10Mi, nodefs.available: 0.1%, imagefs.available: 0.1%, nodefs.inodesFree: 0.1%}
+registryPullQPS: 0
 resolvConf: ""
 podLogsDir: $work/logs/pods
 CONFIG

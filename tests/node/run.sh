@@ -84,6 +84,11 @@ export NODE_KUBESUP=$images/.local/bin/kubesup
   bin/kubesup="$binaries/kubesup":0755 bin/demo="$binaries/examples/demo":0755 bin/sh="$busybox":0755 \
   demo/default.toml="$root/examples/demo/default.toml" demo/config="$root/examples/demo/config" demo/hooks="$root/examples/demo/hooks"
 export NODE_IMAGES="$images/kubesup.tar $images/kubesup-demo.tar $images/next.tar $images/orphans.tar"
+# Unpacks the programs for tests/node/stock/registry.sh, because the node has no network.
+prepare_registry() { # [PROGRAM...], to unpack in addition
+  NODE_IMAGE_TOOLS=$("$root/tests/tools/programs.sh" docker-registry skopeo "$@")
+  export NODE_IMAGE_TOOLS
+}
 # Builds Helm and the image for examples/chart.
 prepare_example() {
   HELM=$("$root/tests/tools/install.py" helm)
@@ -94,7 +99,12 @@ prepare_example() {
 # Builds Helm and the images for tests/node/readme.sh.
 prepare_readme() {
   prepare_example
-  readme_images="$example_images $images/kubesup-demo.tar $("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound busybox)"
+  prepare_registry
+  readme_images="$example_images $images/kubesup-demo.tar"
+  NODE_NGINX=$("$here/stock/image.sh" nginx)
+  NODE_BUSYBOX=$("$here/stock/image.sh" busybox)
+  NODE_UNBOUND=$("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound busybox)
+  export NODE_NGINX NODE_BUSYBOX NODE_UNBOUND
 }
 # Builds Helm and the images for tests/node/compare/programs.
 prepare_comparison() {

@@ -21,6 +21,7 @@ packages_of() { # PROGRAM
     redis-cli | redis-check-rdb) echo redis-tools ;;
     nginx | haproxy | prometheus | prometheus-blackbox-exporter | pgbouncer | caddy | nats-server | tini | dumb-init) echo "$1" ;;
     promtool) echo "prometheus $(apt-cache pkgnames promtool)" ;; # Newer releases have a separate package.
+    skopeo | docker-registry | podman | conmon) echo "$1" ;;
     apache2) echo apache2-bin ;;
     php-fpm) apt-cache depends php-fpm | grep -oE 'php[0-9.]+-fpm$' ;;
     ip) echo iproute2 ;;
