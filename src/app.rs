@@ -23,7 +23,7 @@ use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
 use kubesup_settings::{Settings, resolve};
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
-use kubesup_supervisor::{Dependencies, Handle};
+use kubesup_supervisor::{Dependencies, Handle, Host};
 use rustix::process::DumpableBehavior;
 use source::{StateSource, WatchStart};
 use tasks::Tasks;
@@ -93,6 +93,7 @@ async fn supervise(
     directory::resolve_paths(&mut layers, directory);
     let settings = resolve(&layers, None).map_err(usage)?;
     let directory = directory::change_to_root(directory);
+    let host = prepare_host(&arguments, &settings);
 
     let mut tasks = Tasks::new(CancellationToken::new());
     let pod_ip = variables.get("POD_IP").and_then(|ip| ip.parse().ok());
@@ -178,10 +179,25 @@ async fn supervise(
             environment,
             directory,
             input_paths,
+            host,
             shutdown: tasks.shutdown.clone(),
         },
     );
     Ok(Box::pin(tasks.run_service(service)).await)
+}
+
+/// Detects the host. In a container, also creates the parents of the service directory, which a program must be able to
+/// enter after it drops privileges.
+fn prepare_host(arguments: &Arguments, settings: &Settings) -> Host {
+    if !arguments.manifests.is_empty() || arguments.kubeconfig.is_some() {
+        return Host::Workstation {
+            links: settings.links.clone(),
+            on_conflict: settings.on_link_conflict,
+        };
+    }
+    // The first write reports any error.
+    let _ = kubesup_os::files::create_public_directory(&settings.root.join("svc"));
+    Host::Container
 }
 
 /// Returns a random value that identifies this kubesup process.

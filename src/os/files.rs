@@ -13,6 +13,7 @@ pub mod error;
 pub mod export;
 pub mod history;
 mod ledger;
+#[cfg(target_os = "linux")]
 mod links;
 mod ownership;
 mod service_files;
@@ -25,8 +26,9 @@ pub mod watched_file;
 pub mod watcher;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+pub use attributes::Readers;
 use attributes::{Attributes, Modes};
 use diff::Writes;
 pub use error::FilesError;
@@ -34,6 +36,7 @@ pub use kubesup_settings::FileModes;
 use kubesup_settings::Files;
 use kubesup_settings::path;
 use ledger::Ledger;
+#[cfg(target_os = "linux")]
 pub use links::Links;
 use rustix::fs::OFlags;
 use rustix::io::Errno;
@@ -53,8 +56,6 @@ const SETGID: u32 = 0o2000;
 const EXECUTABLE: u32 = 0o755;
 /// The mode of hooks that may contain Secret values. Only the owner and the service group have access.
 const SECRET_EXECUTABLE: u32 = 0o750;
-/// The mode of config files, which may contain secrets.
-const CONFIG: u32 = 0o740;
 /// The mode of directories that the service owns. Unlike in Habitat, the group cannot write, because a program that
 /// drops root privileges can stay in the group.
 const SERVICE_DIRECTORY: u32 = 0o750;
@@ -64,19 +65,9 @@ const SUPERVISOR_DIRECTORY: u32 = 0o755;
 const READABLE: u32 = 0o644;
 
 /// Directories to which kubesup writes. They must not be symlinks.
-const MANAGED_DIRECTORIES: [(&str, u32); 3] = [
-    ("hooks", SUPERVISOR_DIRECTORY),
-    ("config", SERVICE_DIRECTORY),
-    ("config_install", SERVICE_DIRECTORY),
-];
+const MANAGED_DIRECTORIES: [&str; 3] = ["hooks", "config", "config_install"];
 /// Directories for use by the service. They can be symlinks to a volume.
-const DATA_DIRECTORIES: [(&str, u32); 5] = [
-    ("logs", SUPERVISOR_DIRECTORY),
-    ("data", SERVICE_DIRECTORY),
-    ("files", SERVICE_DIRECTORY),
-    ("static", SERVICE_DIRECTORY),
-    ("var", SERVICE_DIRECTORY),
-];
+const DATA_DIRECTORIES: [&str; 5] = ["logs", "data", "files", "static", "var"];
 
 /// The file that records the exit status of the `install` hook and the package identifier.
 const INSTALL_STATUS: &str = "INSTALL_HOOK_STATUS";
@@ -150,14 +141,18 @@ pub struct ServiceFiles {
 impl ServiceFiles {
     /// Opens `svc` (`<root>/svc/<name>`), creates missing directories, and removes temporary files left by a crash.
     /// Existing directories are not modified. `owner` is `None` if kubesup cannot change ownership.
-    pub fn open(svc: PathBuf, owner: Option<Owner>) -> Result<Self, FilesError> {
+    pub fn open(svc: PathBuf, owner: Option<Owner>, readers: Readers) -> Result<Self, FilesError> {
         ownership::check(&svc, owner)?;
-        Self::from_tree(Tree::open(svc, owner, SUPERVISOR_DIRECTORY)?, owner)
+        Self::from_tree(Tree::open(svc, owner, SUPERVISOR_DIRECTORY)?, readers)
     }
 
     /// Like [`Self::open`], but also locks the directory. Otherwise, two containers with the same root and service name
     /// would remove each other's files. Continues without the lock if the file system does not support locking.
-    pub fn open_exclusive(svc: PathBuf, owner: Option<Owner>) -> Result<Self, FilesError> {
+    pub fn open_exclusive(
+        svc: PathBuf,
+        owner: Option<Owner>,
+        readers: Readers,
+    ) -> Result<Self, FilesError> {
         ownership::check(&svc, owner)?;
         let tree = Tree::open(svc, owner, SUPERVISOR_DIRECTORY)?;
         match tree.lock() {
@@ -171,16 +166,16 @@ impl ServiceFiles {
                 tracing::debug!(%error, "cannot lock the service directory");
             }
         }
-        Self::from_tree(tree, owner)
+        Self::from_tree(tree, readers)
     }
 
-    fn from_tree(tree: Tree, owner: Option<Owner>) -> Result<Self, FilesError> {
-        for (name, mode) in MANAGED_DIRECTORIES {
-            tree.create_directories(name, mode, service_owner(mode, owner))?;
+    fn from_tree(tree: Tree, readers: Readers) -> Result<Self, FilesError> {
+        for name in MANAGED_DIRECTORIES {
+            tree.create_service_directory(name, readers)?;
         }
-        for (name, mode) in DATA_DIRECTORIES {
+        for name in DATA_DIRECTORIES {
             if !tree.resolves_to_directory(name)? {
-                tree.create_directories(name, mode, service_owner(mode, owner))?;
+                tree.create_service_directory(name, readers)?;
             }
         }
         let ledger = Ledger::load(&tree, ledger::RENDERED);
@@ -199,7 +194,10 @@ impl ServiceFiles {
             tree,
             ledger,
             uploaded,
-            modes: Modes::default(),
+            modes: Modes {
+                readers,
+                ..Modes::default()
+            },
             replacements: 0,
         })
     }
@@ -447,12 +445,13 @@ impl ServiceFiles {
     }
 }
 
-fn service_owner(mode: u32, owner: Option<Owner>) -> Option<Owner> {
-    if mode == SERVICE_DIRECTORY {
-        owner
-    } else {
-        None
+/// Creates a directory and its missing parents so that every user can enter them, regardless of the umask.
+pub fn create_public_directory(path: &Path) -> Result<(), FilesError> {
+    let missing: Vec<_> = path.ancestors().take_while(|it| !it.exists()).collect();
+    for directory in missing.into_iter().rev() {
+        Tree::open(directory.to_owned(), None, SUPERVISOR_DIRECTORY)?;
     }
+    Ok(())
 }
 
 /// Returns all ancestor directories of the paths.

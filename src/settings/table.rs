@@ -123,13 +123,14 @@ macro_rules! table {
                 { env: Vec<EnvRef> = env() };
             FileModes ["file-modes" "PATH=MODE,…" Pod Unset("app.conf=0640,tls/*=0600")]
                 "Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600"
-                + "The default mode is 0740 in config/ and 0640 in files/. Paths are relative to either directory, \
+                + "The default mode is 0644 in a Pod, unless the package is an installed Habitat package. \
+                 Paths are relative to either directory, \
                  and * matches any characters except a slash. The last matching pattern takes precedence."
                 { file_modes: FileModes = parsed(FileModes::parse).unwrap_or_default() };
             Link ["link" "FILE=PATH,…" Pod Unset("app.conf=/etc/app/app.conf")]
                 "Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf"
                 + "kubesup creates the links before it starts the program. FILE is relative to config/, or is \
-                 files/NAME for a service file. PATH must be absolute, and its parent directory must exist."
+                 files/NAME for a service file. PATH must be absolute. kubesup creates missing directories."
                 { links: Vec<Link> = links() };
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
                 "Replace an existing file at the path of a link"

@@ -6,10 +6,26 @@ use std::path::PathBuf;
 use kubesup_os::process::{Processes, Signals};
 use kubesup_render::package::BasePackage;
 use kubesup_service::ServiceParams;
+use kubesup_settings::{Link, OnConflict};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cache_dir::Cache;
+
+/// The kind of file system in which kubesup runs.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub enum Host {
+    /// A container, which belongs to the program.
+    #[default]
+    Container,
+    /// A machine with other users and its own files, which a Pod's annotations must not change.
+    Workstation {
+        /// The `link` setting without the Pod's annotations.
+        links: Vec<Link>,
+        /// The `link-replace` setting without the Pod's annotations.
+        on_conflict: OnConflict,
+    },
+}
 
 /// The resources that the supervisor needs to run.
 #[derive(Debug)]
@@ -32,6 +48,8 @@ pub struct Dependencies {
     pub directory: Option<PathBuf>,
     /// The files and directories that kubesup reads in addition to those in the settings, such as the package.
     pub input_paths: Vec<PathBuf>,
+    /// Determines the links and the default file modes.
+    pub host: Host,
     /// Stops the service like a stop signal if another component fails.
     pub shutdown: CancellationToken,
 }

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use kubesup_lifecycle::Files;
-use kubesup_os::files::{FilesError, Links, Owner, Secrecy, ServiceFiles};
+use kubesup_os::files::{FilesError, Links, Owner, Readers, Secrecy, ServiceFiles};
 use kubesup_os::process::{Ids, users};
 use kubesup_render::package::PackageMetadata;
 use kubesup_render::renderer::RenderedConfig;
@@ -23,6 +23,8 @@ use kubesup_settings::Settings;
 use kubesup_state::ServiceFile;
 use tracing::{debug, error, info, warn};
 
+use crate::Host;
+
 /// The state of the files that kubesup has written.
 #[derive(Default)]
 pub(super) struct Disk {
@@ -30,6 +32,7 @@ pub(super) struct Disk {
     path: Option<String>,
     /// The files and directories that kubesup reads in addition to those in the settings.
     pub(super) input_paths: Vec<PathBuf>,
+    pub(super) host: Host,
     files: Option<ServiceFiles>,
     /// The user for hooks and the main process. `None` means kubesup's user.
     user: Option<Ids>,
@@ -180,11 +183,14 @@ impl Disk {
                 uid: ids.uid,
                 gid: ids.gid,
             });
-            let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner)
+            let readers = match self.host {
+                Host::Container if !metadata.installed => Readers::All,
+                _ => Readers::Group,
+            };
+            let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner, readers)
                 .map_err(|error| vec![DiskError::Files(error.to_string())])?;
             self.files = Some(files.with_modes(settings.file_modes.clone()));
-            let links = settings.links.clone();
-            self.links = Some(Links::new(links, settings.on_link_conflict, &paths.svc));
+            self.links = Some(self.permitted_links(settings, &paths.svc));
             // Remove staged files left by a crash.
             self.unstage();
         }
@@ -372,6 +378,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let config = dir.path().join("svc/db/config");
         let mut write = write(dir.path(), &[("a", "1"), ("z", "")]);
+        // A link inside the root directory fails.
         let link = format!("a={}/nowhere/a", dir.path().display());
         Arc::make_mut(&mut write.settings).links = settings(&[(Key::Link, &link)]).links;
         let mut disk = Disk::new(&[]);

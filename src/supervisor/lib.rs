@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use cache::CacheWriter;
 use check_hook::PendingCheck;
-pub use dependencies::Dependencies;
+pub use dependencies::{Dependencies, Host};
 use disk::Disk;
 use futures::StreamExt as _;
 use handle::SupervisorChannels;
@@ -144,6 +144,7 @@ impl Supervisor {
             service.await_cache();
         }
         let mut disk = Disk::new(&dependencies.environment);
+        disk.host = dependencies.host;
         disk.input_paths = dependencies.input_paths;
         Supervisor {
             service,

@@ -89,3 +89,22 @@ fn health_check_rolls_back_edit_that_passed_check() {
         |(output, _)| output.starts_with("first\nunhealthy\nfirst\n"),
     );
 }
+
+#[test]
+fn edits_take_effect_if_program_replaces_link() {
+    let pod = pod(CHECK);
+    // `sed -i` replaces the link with a regular file before each load.
+    let program = PROGRAM.replace("sleep 0.3", "sed -i '' $DIR/app");
+    let builder = pod.kubesup().flag("--link-replace", "true");
+    let kubesup = builder.command(&["sh", "-c", &program]).start();
+    kubesup.wait_ready();
+    assert!(!pod.dir.path().join("app").is_symlink());
+    pod.edit("typo");
+    kubesup.wait_readyz("the check command");
+    pod.edit("unhealthy");
+    wait_until(
+        "the program loads the edit, and then the previous file",
+        || (kubesup.output(), kubesup.log()),
+        |(output, _)| output.starts_with("first\nunhealthy\nfirst\n"),
+    );
+}

@@ -191,8 +191,7 @@ fn first_check_can_use_links_and_init_files() {
     let etc = TestDir::new();
     let directory = etc.path().display().to_string();
     let links = format!("files/tls.crt={directory}/tls.crt,files/tls.key={directory}/tls.key");
-    let namespace =
-        namespace(json!({"kubesup.dev/files": "secret/tls", "kubesup.dev/link": links}));
+    let namespace = namespace(json!({"kubesup.dev/files": "secret/tls"}));
     let port = Port::reserve();
     let include = "include {{pkg.svc_data_path}}/local.conf;";
     let package = nginx(&port.address(), &directory, include);
@@ -202,7 +201,9 @@ fn first_check_can_use_links_and_init_files() {
     );
     let client = renew(&namespace);
 
-    let kubesup = with_programs(&namespace, &package).start();
+    let kubesup = with_programs(&namespace, &package)
+        .flag("--link", &links)
+        .start();
 
     kubesup.wait_ready();
     wait_for("nginx serves", WAIT_TIMEOUT, || {

@@ -41,15 +41,17 @@ fn program_reads_rendered_file_through_link() {
     namespace.config_map("demo-config", json!({}));
     let dir = TestDir::new();
     let path = dir.path().join("etc/app.conf");
-    namespace.pod(json!({
-        "kubesup.dev/config": "demo-config",
-        "kubesup.dev/link": format!("app.conf={}", path.display()),
-    }));
+    namespace.pod(json!({"kubesup.dev/config": "demo-config"}));
     let package = package(&path);
-    let kubesup = namespace.kubesup().package(package.path()).start();
-    // The link's parent directory does not exist yet.
-    kubesup.wait_readyz("etc does not exist; create it in the image, or mount an emptyDir");
-    fs::create_dir(dir.path().join("etc")).expect("a directory");
+    dir.write("etc", "");
+    let link = format!("app.conf={}", path.display());
+    let kubesup = namespace
+        .kubesup()
+        .package(package.path())
+        .flag("--link", &link)
+        .start();
+    kubesup.wait_readyz("etc is not a directory");
+    fs::remove_file(dir.path().join("etc")).expect("a file");
     kubesup.wait_ready();
     wait_read(&kubesup, FIRST);
 
@@ -135,4 +137,33 @@ fn link_is_replaced_only_if_its_target_changes() {
         b"new"
     );
     assert_eq!(inode("other.conf"), before.1);
+}
+
+#[test]
+fn annotations_change_no_files_of_workstation() {
+    let dir = TestDir::new();
+    dir.write("app.conf", "theirs\n");
+    let package = package(&dir.path().join("app.conf"));
+    let links = format!(
+        "app.conf={0}/app.conf,app.conf={0}/new/a",
+        dir.path().display()
+    );
+    let annotations = json!({"kubesup.dev/link": links, "kubesup.dev/link-replace": "true"});
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": {"name": "demo", "annotations": annotations},
+        "spec": {"containers": [{"name": "demo"}]},
+    });
+    package.write("pod.yaml", &pod.to_string());
+    let kubesup = Kubesup::builder().manifests(package.path()).start();
+    wait_read(&kubesup, "theirs\n");
+    assert!(!dir.path().join("new").exists());
+    wait_until(
+        "the log names the flags",
+        || kubesup.log(),
+        |log| log.contains("pass --link and --link-replace"),
+    );
+    local(&package, &links)
+        .start()
+        .wait_readyz("a file already exists");
 }

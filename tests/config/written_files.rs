@@ -42,6 +42,54 @@ fn drifted(kubesup: &Kubesup) -> Value {
     status["configuration"]["drifted"].clone()
 }
 
+#[test]
+fn every_user_of_container_can_read_files() {
+    let (package, dir) = (package(), TestDir::new());
+    package.write("config/sub/a", "").write("config/key", "");
+    package.write("hooks/check", "#!/bin/sh\ncd {{pkg.svc_config_path}}\necho $(stat -c %a .. . sub sub/a key) >$DIR/staged\n");
+    let (top, root) = (
+        dir.path().display().to_string(),
+        tempfile::tempdir().expect("a root"),
+    );
+    fs::remove_dir(root.path()).expect("an empty directory");
+    let kubesup = Kubesup::builder()
+        .under(&["sh", "-c", "umask 077; exec \"$0\" \"$@\""])
+        .root(root)
+        .switch("--no-cluster")
+        .package(package.path())
+        .env("DIR", &top)
+        .flag("--name", "demo")
+        .flag("--file-modes", "key=0600")
+        .flag("--link", &format!("sub/a={top}/etc/a"))
+        .start();
+    kubesup.wait_ready();
+    let mode = |path| attributes(&kubesup, path).0;
+    let etc = format!("{top}/etc");
+    let directories = ["../..", "..", ".", "config", "config/sub", "files", &etc];
+    assert_eq!(directories.map(mode), [0o755; 7]);
+    assert_eq!(
+        ["config/sub/a", "config/key", "data"].map(mode),
+        [0o644, 0o600, 0o750]
+    );
+    let staged = fs::read_to_string(dir.path().join("staged"));
+    assert_eq!(staged.expect("a file"), "755 755 755 644 600\n");
+}
+
+#[test]
+fn installed_package_keeps_habitat_modes() {
+    let package = package();
+    package.write("IDENT", "acme/demo/1.0/20240101000000\n");
+    let user = fs::metadata(package.path()).expect("a directory");
+    let kubesup = Kubesup::builder()
+        .switch("--no-cluster")
+        .package(package.path())
+        .flag("--user", &format!("{}:{}", user.uid(), user.gid()))
+        .start();
+    wait_text(&kubesup, "config/other.conf", "0\n");
+    let modes = ["config", "files", "config/other.conf"].map(|path| attributes(&kubesup, path).0);
+    assert_eq!(modes, [0o750, 0o750, 0o740]);
+}
+
 /// Requires root for `chown`.
 #[test]
 #[ignore = "needs root: run make test-system"]

@@ -127,7 +127,7 @@ fn assert_latest_render(cases: u32) {
     };
     proptest!(config, |(packages in prop::collection::vec((package(), context()), 8..=8))| {
         let directory = in_memory();
-        let mut service = ServiceFiles::open(directory.path().join("svc"), None).expect("a service directory");
+        let mut service = ServiceFiles::open(directory.path().join("svc"), None, kubesup_os::files::Readers::Group).expect("a service directory");
         let mut latest = BTreeMap::new();
         for (package, context) in packages {
             let rendered = template::compile(&package, Strictness::Lenient).and_then(|templates| templates.render(context, &SecretPaths::default(), &Limits::default()));

@@ -69,6 +69,8 @@ pub struct Group {
     journals: TestDir,
     /// The annotations of the Pod template.
     pub annotations: Value,
+    /// The additional arguments of new containers.
+    pub arguments: &'static [&'static str],
     /// The revision of the last edit.
     pub latest: String,
     /// Whether [`Group::grant`] includes the Deployment.
@@ -114,6 +116,7 @@ impl Group {
                 "kubesup.dev/health-check-timeout": "3m",
                 "kubesup.dev/drain-timeout": "0s",
             }),
+            arguments: &[],
             latest: String::new(),
             may_read_workload: true,
             proxy: None,
@@ -314,7 +317,7 @@ impl Group {
             Some(proxy) => self.namespace.kubesup_via(proxy),
             None => self.namespace.kubesup(),
         };
-        let mut builder = builder.package(self.package.path());
+        let mut builder = builder.package(self.package.path()).args(self.arguments);
         if let Some(mut previous) = container.take() {
             previous.kill_all();
             builder = builder.root(previous.into_root());

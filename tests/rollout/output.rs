@@ -294,6 +294,39 @@ fn failed_release_shows_error_of_new_pod() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn link_error_fails_first_deployment_and_release() {
+    for (old_pods, change) in [(0, "start"), (1, "update")] {
+        let mut group = if old_pods == 0 {
+            Group::empty()
+        } else {
+            Group::new(old_pods)
+        };
+        std::fs::remove_file(group.package.path().join("hooks/check")).expect("a hook");
+        group.arguments = &["--link", "greeting=/proc/version", "--check", "true"];
+        group.annotations["kubesup.dev/rollout-timeout"] = json!("1s");
+        group.deploy(2);
+        (old_pods..2).for_each(|number| group.create_pod(number));
+        group.report_updated(usize::from(2 - old_pods));
+        let server = group.forwarding_server();
+        let arguments = [
+            "rollout",
+            "status",
+            "deployment/demo",
+            "--wait",
+            "--timeout=1m",
+        ];
+        let outcome = group.run_with(&server.kubeconfig(), &arguments);
+        assert_outcome(&outcome, 1, &format!("{change} of deployment/demo failed"));
+        assert_outcome(
+            &outcome,
+            1,
+            "cannot link /proc/version: a file already exists; remove it",
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn crash_loop_fails_release_without_port_forwarding() {
     let group = release("hooks/run", "#!/bin/sh\nexit 7\n");
     let kubeconfig = group.namespace.server.kubeconfig(User::Kubesup);

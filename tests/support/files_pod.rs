@@ -16,7 +16,6 @@ impl FilesPod {
     pub fn new(content: &str, mut annotations: Value) -> FilesPod {
         let (manifests, dir) = (TestDir::new(), TestDir::new());
         annotations["kubesup.dev/files"] = json!("demo-config");
-        annotations["kubesup.dev/link"] = json!(format!("files/app={}/app", dir.path().display()));
         let object = json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {"name": "demo", "annotations": annotations},
@@ -42,6 +41,10 @@ impl FilesPod {
     pub fn kubesup(&self) -> Builder {
         Kubesup::builder()
             .manifests(self.manifests.path())
+            .flag(
+                "--link",
+                &format!("files/app={}/app", self.dir.path().display()),
+            )
             .env("DIR", &self.dir.path().display().to_string())
     }
 }

@@ -2,10 +2,37 @@
 
 use kubesup_settings::FileModes;
 
-use super::{CONFIG, Owner, Secrecy};
+use super::{Owner, READABLE, SERVICE_DIRECTORY, Secrecy};
 
-/// The mode of a service file, as in Habitat. The file may contain a secret.
-const SERVICE_FILE: u32 = 0o640;
+/// The users that can read config files and service files by default.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Readers {
+    /// The owner and the group, as in Habitat.
+    #[default]
+    Group,
+    /// Every user, as in a ConfigMap or Secret volume. A program can read the files after it drops privileges.
+    All,
+}
+
+impl Readers {
+    /// Returns the default mode for files in a top-level directory.
+    fn file_mode(self, top: &str) -> u32 {
+        match (top, self) {
+            ("hooks", _) => Secrecy::Open.hook_mode(),
+            (_, Readers::All) => READABLE,
+            ("files", Readers::Group) => 0o640,
+            (_, Readers::Group) => 0o740,
+        }
+    }
+
+    /// Returns the mode of the directories that contain the files.
+    pub(super) fn directory_mode(self) -> u32 {
+        match self {
+            Readers::Group => SERVICE_DIRECTORY,
+            Readers::All => 0o755,
+        }
+    }
+}
 
 /// Mode and owner of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +46,7 @@ pub(super) struct Attributes {
 pub(super) struct Modes {
     /// Whether the files may contain Secret values.
     pub(super) secrecy: Secrecy,
+    pub(super) readers: Readers,
     /// The modes configured in the settings.
     pub(super) configured: FileModes,
 }
@@ -31,8 +59,8 @@ impl Modes {
             Some((top, rest)) => self
                 .configured
                 .mode_for(rest)
-                .unwrap_or_else(|| default_mode(top)),
-            None => CONFIG,
+                .unwrap_or_else(|| self.readers.file_mode(top)),
+            None => self.readers.file_mode("config"),
         }
     }
 
@@ -40,17 +68,11 @@ impl Modes {
     /// the default.
     pub(super) fn have_changed(&self, path: &str, assigned: Option<Attributes>) -> bool {
         let before = assigned.map(|assigned| assigned.mode);
-        let before = before.or_else(|| path.split_once('/').map(|(top, _)| default_mode(top)));
+        let before = before.or_else(|| {
+            path.split_once('/')
+                .map(|(top, _)| self.readers.file_mode(top))
+        });
         before.is_some_and(|before| before != self.of(path))
-    }
-}
-
-/// Returns the default mode for files in a top-level directory.
-fn default_mode(top: &str) -> u32 {
-    match top {
-        "hooks" => Secrecy::Open.hook_mode(),
-        "files" => SERVICE_FILE,
-        _ => CONFIG,
     }
 }
 
@@ -145,6 +167,7 @@ mod tests {
     fn mode_depends_on_directory_secrecy_and_settings() {
         let mut modes = Modes {
             secrecy: Secrecy::Open,
+            readers: Readers::Group,
             configured: FileModes::parse("tls/*=0600,run=0600").unwrap(),
         };
         for (path, mode) in [

@@ -13,9 +13,6 @@ use super::ledger::{RENDERED, UPLOADED};
 use super::service_files::Contents;
 use super::{Files, FilesError, Owner, Secrecy, ServiceFiles};
 
-/// The mode of the staging directory. Only kubesup and the service group have access.
-const DIRECTORY: u32 = 0o750;
-
 /// Service directories that staged files may refer to. The staging directory has symlinks to them.
 const SHARED: [&str; 4] = ["data", "logs", "static", "var"];
 
@@ -34,8 +31,10 @@ impl ServiceFiles {
         self.rename_for_removal(name)?;
         // Old directories that cannot be removed do not block staging.
         let _ = self.remove_all(&format!("{name}-"));
-        let owner = self.tree.owner();
-        let directory = self.tree.create_directories(name, DIRECTORY, None)?;
+        let (owner, readers) = (self.tree.owner(), self.modes.readers);
+        let directory = self
+            .tree
+            .create_directories(name, readers.directory_mode(), None)?;
         if let Some(Owner { gid, .. }) = owner {
             // The service user may not be in the group that the directory inherits from the volume.
             fchown(&directory, None, Some(gid))
@@ -45,7 +44,7 @@ impl ServiceFiles {
             symlinkat(format!("../{shared}"), &directory, shared)
                 .map_err(|error| self.tree.failed("create symlink", shared, error))?;
         }
-        let mut check_files = ServiceFiles::open(self.tree.path(name), owner)?;
+        let mut check_files = ServiceFiles::open(self.tree.path(name), owner, readers)?;
         check_files.modes.configured = self.modes.configured.clone();
         check_files.write_uploaded(uploaded, &Contents::new())?;
         check_files.write(rendered, &Files::new(), secrecy)?;
@@ -143,7 +142,7 @@ mod tests {
     fn service(owner: Option<Owner>) -> (tempfile::TempDir, PathBuf, ServiceFiles) {
         let dir = tempfile::tempdir().unwrap();
         let svc = dir.path().join("svc/demo");
-        let files = ServiceFiles::open(svc.clone(), owner).unwrap();
+        let files = ServiceFiles::open(svc.clone(), owner, crate::files::Readers::Group).unwrap();
         (dir, svc, files)
     }
 

@@ -10,9 +10,9 @@ use super::attributes::Modes;
 use super::ledger::Ledger;
 use super::staging::stage;
 use super::tree::Tree;
-use super::{FilesError, SUPERVISOR_DIRECTORY, Secrecy, check};
+use super::{FilesError, Readers, SUPERVISOR_DIRECTORY, Secrecy, check};
 
-/// Writes all rendered files with the same modes as in a service directory, and returns their paths. All files are
+/// Writes all rendered files with the same modes as in local mode, and returns their paths. All files are
 /// staged before the first rename.
 pub fn rendering(
     directory: &Path,
@@ -26,6 +26,7 @@ pub fn rendering(
     let tree = Tree::open(directory.to_owned(), None, SUPERVISOR_DIRECTORY)?;
     let modes = Modes {
         secrecy,
+        readers: Readers::Group,
         configured: configured.clone(),
     };
     let files = rendered.iter();

@@ -1,8 +1,9 @@
 //! Creates symlinks from the paths that a program expects to the files in the service directory.
 //!
-//! This module never creates directories or follows symlinks. kubesup may run as root, so the program must not be able
-//! to redirect a write.
+//! kubesup may run as root, so the program must not be able to redirect a write. This module therefore follows only the
+//! symlinks that no less privileged user can change.
 
+use std::ffi::OsStr;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
@@ -10,11 +11,12 @@ use std::path::{Path, PathBuf};
 
 use kubesup_settings::{Link, OnConflict};
 use rustix::fs::{
-    AtFlags, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat, stat, statat, symlinkat,
+    AtFlags, Dir, FileType, Mode, OFlags, Stat, fstat, mkdirat, openat, readlinkat, stat, statat,
+    symlinkat,
 };
 use rustix::io::Errno;
 
-use super::atomic;
+use super::{SUPERVISOR_DIRECTORY, atomic, symlinks, tree, trust};
 
 /// The flags for opening the ancestor directories of a link.
 const DIRECTORY: OFlags = super::PATH_ONLY
@@ -141,7 +143,7 @@ impl Links {
                 {
                     return Ok(false);
                 }
-                let found = Path::new(std::ffi::OsStr::from_bytes(found.as_bytes()));
+                let found = Path::new(OsStr::from_bytes(found.as_bytes()));
                 // A link into this service's directory, or that of a previous service, belongs to kubesup.
                 let managed = self.svc.parent().unwrap_or(&self.svc);
                 if !found.starts_with(managed) && self.on_conflict == OnConflict::Keep {
@@ -168,7 +170,7 @@ impl Links {
         Ok(true)
     }
 
-    /// Opens a directory component by component, without following symlinks.
+    /// Opens a directory component by component, and creates the missing components.
     fn directory(&self, path: &Path) -> Result<OwnedFd, String> {
         let managed = self.svc.ancestors().nth(2).and_then(|root| stat(root).ok());
         let is_root = |found: &Stat| {
@@ -179,23 +181,25 @@ impl Links {
         };
         let mut directory = rustix::fs::open("/", DIRECTORY, Mode::empty())
             .map_err(|error| describe_error(error, path))?;
-        for part in path.strip_prefix("/").unwrap_or(path) {
-            directory = openat(&directory, part, DIRECTORY, Mode::empty()).map_err(|error| {
-                match error {
-                    Errno::NOENT => format!(
-                        "directory {0} does not exist; create it in the image, or mount an emptyDir at {0}",
-                        path.display()
-                    ),
-                    Errno::NOTDIR | Errno::LOOP => match path.canonicalize() {
-                        Ok(real) if real != path => format!(
-                            "{} contains a symbolic link; use the resolved path {}",
-                            path.display(),
-                            real.display()
-                        ),
-                        _ => format!("{} is not a directory", path.display()),
-                    },
-                    _ => describe_error(error, path),
+        let resolved = symlinks::resolve(path, trust::read_trusted_link).end;
+        for part in resolved.iter().skip(1) {
+            let opened = match openat(&directory, part, DIRECTORY, Mode::empty()) {
+                Err(Errno::NOENT) => create_directory(&directory, part),
+                opened => opened,
+            };
+            directory = opened.map_err(|error| match error {
+                Errno::NOTDIR | Errno::LOOP if resolved.ancestors().any(Path::is_symlink) => {
+                    format!(
+                        "{} contains a symbolic link that another user can change; \
+                     use the resolved path {}",
+                        path.display(),
+                        symlinks::resolve(path, |it| it.read_link().ok())
+                            .end
+                            .display()
+                    )
                 }
+                Errno::NOTDIR => format!("{} is not a directory", path.display()),
+                _ => describe_error(error, path),
             })?;
             if fstat(&directory).is_ok_and(|found| is_root(&found)) {
                 return Err("the path is inside kubesup's root directory; the program can read the file without a link".to_owned());
@@ -203,6 +207,19 @@ impl Links {
         }
         Ok(directory)
     }
+}
+
+/// Creates and opens a directory that every user can enter, regardless of the umask.
+fn create_directory(parent: &OwnedFd, name: &OsStr) -> Result<OwnedFd, Errno> {
+    mkdirat(parent, name, Mode::RWXU)?;
+    let directory = openat(parent, name, tree::DIRECTORY, Mode::empty())?;
+    // A user that can write to the parent could have moved a private directory here. A new one has only `.` and `..`.
+    if Dir::read_from(&directory)?.nth(2).is_some() {
+        return Err(Errno::NOTEMPTY);
+    }
+    tree::init_directory(&directory, SUPERVISOR_DIRECTORY, None)
+        .map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
+    Ok(directory)
 }
 
 const REMOVE: &str =
@@ -231,7 +248,7 @@ fn describe_error(error: Errno, directory: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::os::unix::fs::symlink;
+    use std::os::unix::fs::{lchown, symlink};
 
     use super::*;
 
@@ -346,17 +363,40 @@ mod tests {
     }
 
     #[test]
-    fn rejects_missing_symlinked_or_internal_directory() {
+    fn creates_directories_behind_trusted_symlink() {
         let fixture = Fixture::new();
-        symlink(fixture.path("etc"), fixture.path("bent")).expect("a link");
+        symlink("etc", fixture.path("current")).expect("a link");
+        assert_eq!(
+            fixture.create("current/a/b/app.conf", OnConflict::Keep),
+            Ok(1)
+        );
+        assert_eq!(fixture.read("etc/a/b/app.conf"), "1");
+    }
+
+    #[test]
+    #[ignore = "needs root: run make test-system"]
+    fn rejects_symlink_that_another_user_can_change() {
+        for owned in ["app", "app/current"] {
+            let fixture = Fixture::new();
+            fs::create_dir(fixture.path("app")).expect("a directory");
+            symlink("../etc", fixture.path("app/current")).expect("a link");
+            symlink("app/current", fixture.path("indirect")).expect("a link");
+            lchown(fixture.path(owned), Some(42), None).expect("an owner");
+            for path in ["app/current/a", "app/current/new/a", "indirect/a"] {
+                let failure = fixture.create(path, OnConflict::Replace).expect_err(path);
+                assert!(failure.contains("another user can change"), "{failure}");
+            }
+            fs::remove_dir(fixture.path("etc")).expect("an empty directory");
+        }
+    }
+
+    #[test]
+    fn rejects_file_or_internal_directory_as_parent() {
+        let fixture = Fixture::new();
+        symlink("root", fixture.path("alias")).expect("a link");
         fs::write(fixture.path("file"), "").expect("a file");
-        let etc = fixture.path("etc").display().to_string();
         for (path, expected) in [
-            (
-                "gone/app.conf",
-                "does not exist; create it in the image, or mount an emptyDir at",
-            ),
-            ("bent/app.conf", etc.as_str()),
+            ("alias/new/app.conf", "inside kubesup's root directory"),
             ("file/app.conf", "is not a directory"),
             (
                 "root/app.conf",

@@ -88,7 +88,7 @@ impl ServiceFiles {
         let create =
             |file: &str| tree.create_directories(split(file).0, VERSION_DIRECTORY, tree.owner());
         create(&stored(next, ""))?;
-        let (mut staging, mut links) = (Staging::new(tree), Vec::new());
+        let (mut staging, mut links) = (Staging::new(tree, self.modes.readers), Vec::new());
         for (name, content) in files {
             let (old, new) = (stored(version, name), stored(next, name));
             let path = format!("{DIRECTORY}/{name}");
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     fn open(svc: &Path) -> ServiceFiles {
-        ServiceFiles::open(svc.to_owned(), None).unwrap()
+        ServiceFiles::open(svc.to_owned(), None, crate::files::Readers::Group).unwrap()
     }
 
     fn write(files: &mut ServiceFiles, pairs: &[(&str, &str)]) -> WriteSummary {

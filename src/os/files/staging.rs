@@ -2,7 +2,6 @@
 //! all files. No descriptor stays open between two files, so the number of directories is unlimited.
 
 use std::io;
-use std::os::fd::OwnedFd;
 
 use rustix::fs::{Mode, fstat};
 
@@ -10,11 +9,12 @@ use super::atomic;
 use super::attributes::{Attributes, Modes, merge_attributes};
 use super::ledger::Ledger;
 use super::tree::{Tree, split};
-use super::{FilesError, Owner, SERVICE_DIRECTORY, SUPERVISOR_DIRECTORY, service_owner};
+use super::{FilesError, Owner, Readers};
 
 /// Staged files that are ready to replace their targets. Dropping the value removes them.
 pub(super) struct Staging<'a> {
     tree: &'a Tree,
+    readers: Readers,
     /// The path of each target, and the temporary name in the same directory.
     renames: Vec<(String, String)>,
     assigned: Vec<(String, Attributes)>,
@@ -38,7 +38,7 @@ pub(super) fn stage<'a>(
     modes: &Modes,
     ledger: &Ledger,
 ) -> Result<Staging<'a>, FilesError> {
-    let mut staging = Staging::new(tree);
+    let mut staging = Staging::new(tree, modes.readers);
     for (path, content) in files {
         let file = NewFile {
             path,
@@ -52,9 +52,10 @@ pub(super) fn stage<'a>(
 }
 
 impl<'a> Staging<'a> {
-    pub(super) fn new(tree: &'a Tree) -> Self {
+    pub(super) fn new(tree: &'a Tree, readers: Readers) -> Self {
         Staging {
             tree,
+            readers,
             renames: Vec::new(),
             assigned: Vec::new(),
         }
@@ -70,7 +71,7 @@ impl<'a> Staging<'a> {
         let (tree, path) = (self.tree, file.path);
         let failed = |source: io::Error| tree.failed("write file", path, source);
         let (parent, name) = split(file.stored);
-        let directory = self.directory(parent)?;
+        let directory = tree.create_service_directory(parent, self.readers)?;
         // New files inherit the volume's `fsGroup` through the setgid bit.
         let stat = fstat(&directory).map_err(|error| failed(error.into()))?;
         let is_shared = Mode::from_raw_mode(stat.st_mode).contains(Mode::SGID);
@@ -115,7 +116,7 @@ impl<'a> Staging<'a> {
     /// Stages a symlink.
     pub(super) fn add_link(&mut self, path: &str, target: &str) -> Result<(), FilesError> {
         let (parent, name) = split(path);
-        let directory = self.directory(parent)?;
+        let directory = self.tree.create_service_directory(parent, self.readers)?;
         let staged = atomic::stage_link(&directory, name, target.as_ref(), self.tree.owner());
         let staged = staged.map_err(|source| self.tree.failed("write file", path, source))?;
         self.renames.push((path.to_owned(), staged.keep()));
@@ -132,15 +133,6 @@ impl<'a> Staging<'a> {
             ledger.assign(path, *assigned);
         }
         Ok(())
-    }
-
-    fn directory(&self, path: &str) -> Result<OwnedFd, FilesError> {
-        let mode = match path {
-            "hooks" => SUPERVISOR_DIRECTORY,
-            _ => SERVICE_DIRECTORY,
-        };
-        let owner = service_owner(mode, self.tree.owner());
-        self.tree.create_directories(path, mode, owner)
     }
 }
 

@@ -14,7 +14,7 @@ struct Service {
 
 fn service() -> Service {
     let root = tempfile::tempdir().unwrap();
-    let files = ServiceFiles::open(root.path().join("svc/demo"), None).unwrap();
+    let files = ServiceFiles::open(root.path().join("svc/demo"), None, Readers::Group).unwrap();
     Service { root, files }
 }
 
@@ -32,7 +32,7 @@ impl Service {
     }
 
     fn reopen(&mut self) {
-        self.files = ServiceFiles::open(self.svc(), None).unwrap();
+        self.files = ServiceFiles::open(self.svc(), None, Readers::Group).unwrap();
     }
 
     /// Lists all paths under `config` and `hooks`. Directories end with a slash.
@@ -104,7 +104,7 @@ fn preserves_existing_directories() {
     fs::create_dir(root.path().join("volume")).unwrap();
     fs::set_permissions(svc.join("config"), fs::Permissions::from_mode(0o700)).unwrap();
     symlink(root.path().join("volume"), svc.join("data")).unwrap();
-    ServiceFiles::open(svc.clone(), None).unwrap();
+    ServiceFiles::open(svc.clone(), None, Readers::Group).unwrap();
     assert_eq!(
         fs::metadata(svc.join("config"))
             .unwrap()
@@ -267,7 +267,7 @@ fn rejects_symlinked_config_directory() {
     let svc = root.path().join("svc/demo");
     fs::create_dir_all(&svc).unwrap();
     symlink("/tmp", svc.join("config")).unwrap();
-    let error = ServiceFiles::open(svc, None).unwrap_err();
+    let error = ServiceFiles::open(svc, None, Readers::Group).unwrap_err();
     assert!(matches!(error, FilesError::NotDirectory { .. }), "{error}");
 }
 
@@ -341,7 +341,8 @@ fn writes_run_copy_and_manages_pid_file() {
 
 #[test]
 fn root_creation_error_names_directory() {
-    let error = ServiceFiles::open("/proc/kubesup/svc/demo".into(), None).unwrap_err();
+    let error =
+        ServiceFiles::open("/proc/kubesup/svc/demo".into(), None, Readers::Group).unwrap_err();
     let text = error.to_string();
     assert!(
         text.starts_with("cannot create directory /proc/kubesup/svc/demo: "),
@@ -412,7 +413,7 @@ fn service_group_can_execute_but_not_modify_hooks() {
     let root = tempfile::tempdir().unwrap();
     let svc = root.path().join("svc/demo");
     let owner = Some(Owner { uid: 42, gid: 43 });
-    let mut files = ServiceFiles::open(svc.clone(), owner).unwrap();
+    let mut files = ServiceFiles::open(svc.clone(), owner, Readers::Group).unwrap();
     let rendered: Files = [("hooks/init".into(), "a".into())].into();
     files
         .write(&rendered, &Files::new(), Secrecy::Secret)
@@ -484,7 +485,7 @@ fn applies_configured_mode_without_content_change() {
         ("", 0o740),
     ] {
         let modes = FileModes::parse(configured).unwrap();
-        service.files = ServiceFiles::open(service.svc(), None)
+        service.files = ServiceFiles::open(service.svc(), None, Readers::Group)
             .unwrap()
             .with_modes(modes);
         service.write(&files).unwrap();
@@ -502,7 +503,7 @@ fn preserves_group_of_shared_volume() {
     fs::set_permissions(root.path(), fs::Permissions::from_mode(0o2775)).unwrap();
     let svc = root.path().join("svc/demo");
     let owner = Some(Owner { uid: 42, gid: 43 });
-    let mut files = ServiceFiles::open(svc.clone(), owner).unwrap();
+    let mut files = ServiceFiles::open(svc.clone(), owner, Readers::Group).unwrap();
     let rendered = [("config/sub/a".into(), "a".into())].into();
     files
         .write(&rendered, &Files::new(), Secrecy::Open)
@@ -512,4 +513,31 @@ fn preserves_group_of_shared_volume() {
         assert_eq!((found.uid(), found.gid()), (42, 2000), "{path}");
         assert_eq!(found.is_dir(), found.mode() & 0o2000 != 0, "{path}");
     }
+}
+
+#[test]
+fn all_readers_get_service_files_but_no_secret_hooks() {
+    let mut service = service();
+    fs::remove_dir_all(service.svc()).unwrap();
+    service.files = ServiceFiles::open(service.svc(), None, Readers::All).unwrap();
+    let uploaded = [("tls/key", &b""[..])].into();
+    service
+        .files
+        .write_uploaded(&uploaded, &BTreeMap::new())
+        .unwrap();
+    let hooks = [("hooks/run".to_owned(), String::new())].into();
+    service
+        .files
+        .write(&hooks, &Files::new(), Secrecy::Secret)
+        .unwrap();
+    let paths = [
+        "files/tls",
+        "files/..data/tls",
+        "files/..data/tls/key",
+        "hooks/run",
+    ];
+    assert_eq!(
+        paths.map(|path| service.mode(path)),
+        [0o755, 0o755, 0o644, 0o750]
+    );
 }

@@ -15,10 +15,10 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use super::attributes::Attributes;
-use super::{FilesError, Owner, atomic};
+use super::attributes::{Attributes, Readers};
+use super::{FilesError, Owner, SERVICE_DIRECTORY, SUPERVISOR_DIRECTORY, atomic};
 
-const DIRECTORY: OFlags = OFlags::RDONLY
+pub(super) const DIRECTORY: OFlags = OFlags::RDONLY
     .union(OFlags::DIRECTORY)
     .union(OFlags::NOFOLLOW)
     .union(OFlags::CLOEXEC);
@@ -105,6 +105,20 @@ impl Tree {
             path: self.path(relative),
             source: source.into(),
         }
+    }
+
+    /// Like [`Self::create_directories`], with the mode and the owner that the path has in a service directory.
+    pub(super) fn create_service_directory(
+        &self,
+        relative: &str,
+        readers: Readers,
+    ) -> Result<OwnedFd, FilesError> {
+        let (mode, owner) = match relative {
+            "hooks" | "logs" => (SUPERVISOR_DIRECTORY, None),
+            "data" | "static" | "var" => (SERVICE_DIRECTORY, self.owner),
+            _ => (readers.directory_mode(), self.owner),
+        };
+        self.create_directories(relative, mode, owner)
     }
 
     /// Opens a directory, and creates missing path components with this mode and owner.
@@ -339,7 +353,11 @@ pub(super) fn split(relative: &str) -> (&str, &str) {
 
 /// Sets the mode and the owner of a new directory. Preserves an inherited setgid bit and its group, which give new
 /// files the volume's `fsGroup`.
-fn init_directory(directory: &OwnedFd, mode: u32, owner: Option<Owner>) -> io::Result<()> {
+pub(super) fn init_directory(
+    directory: &OwnedFd,
+    mode: u32,
+    owner: Option<Owner>,
+) -> io::Result<()> {
     let inherited = Mode::from_raw_mode(fstat(directory)?.st_mode) & Mode::SGID;
     if let Some(Owner { uid, gid }) = owner {
         let gid = inherited.is_empty().then_some(gid);

@@ -127,6 +127,16 @@ pub fn check_confined(path: &Path) -> Result<(), PathBuf> {
     }
 }
 
+/// Returns the target of a symlink, unless a user with fewer privileges than kubesup could have chosen it.
+pub(super) fn read_trusted_link(path: &Path) -> Option<PathBuf> {
+    let link = path.symlink_metadata().ok().filter(Metadata::is_symlink)?;
+    let is_trusted = match rustix::process::geteuid().as_raw() {
+        0 => check_location(path, None).is_ok(),
+        own => [0, own].contains(&link.uid()),
+    };
+    is_trusted.then(|| path.read_link().ok())?
+}
+
 /// Returns whether a user other than kubesup's user and root can write to a file or directory.
 pub fn is_shared(found: &Metadata) -> bool {
     let owners = [0, rustix::process::geteuid().as_raw()];

@@ -1,13 +1,31 @@
 //! Creates the symlinks to the service's files. The first start requires all links. Later starts recreate missing links
 //! but tolerate errors.
 
-use kubesup_os::files::ServiceFiles;
+use std::path::Path;
+
+use kubesup_os::files::{Links, ServiceFiles};
 use kubesup_service::DiskError;
+use kubesup_settings::Settings;
 use tracing::{info, warn};
 
 use super::Disk;
+use crate::Host;
 
 impl Disk {
+    /// Returns the links to the service directory `svc` that kubesup may create on this host.
+    pub(super) fn permitted_links(&self, settings: &Settings, svc: &Path) -> Links {
+        let Host::Workstation { links, on_conflict } = &self.host else {
+            return Links::new(settings.links.clone(), settings.on_link_conflict, svc);
+        };
+        if *links != settings.links || *on_conflict != settings.on_link_conflict {
+            warn!(
+                "ignoring the annotations kubesup.dev/link and kubesup.dev/link-replace outside a Pod, so the program \
+                 may read this machine's own files; to change those files, pass --link and --link-replace"
+            );
+        }
+        Links::new(links.clone(), *on_conflict, svc)
+    }
+
     /// Creates the links, unless an earlier call succeeded. On failure, returns all errors.
     pub(super) fn link(&mut self) -> Result<(), Vec<DiskError>> {
         if self.is_linked {

@@ -288,6 +288,7 @@ impl<'a> SelectedGroup<'a> {
             // An earlier Pod can have the template that the update replaces.
             Wait::Update(Update::Progressing, _) if created(pod) == newest => Some(Blocked::Update),
             Wait::Secret(_) => Some(Blocked::Secret),
+            _ if !members.iter().any(|it| it.available) => Some(Blocked::Start),
             _ => None,
         };
         Some(UnreadyPod {

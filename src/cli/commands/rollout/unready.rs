@@ -29,6 +29,8 @@ pub(super) struct UnreadyPod {
 /// A change that stalls for as long as a Pod is not ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Blocked {
+    /// The start of a workload that has no available member.
+    Start,
     /// The workload's rolling update.
     Update,
     /// A change to a Secret or a watched file.
@@ -51,7 +53,9 @@ pub(super) enum Condition {
     Pending,
     /// The program waits for a dependency, or is not healthy.
     Starting,
-    /// kubesup has rejected the first configuration, or the program has exited.
+    /// kubesup has rejected the first configuration, or cannot write or link it.
+    Rejected,
+    /// The program has exited.
     Down,
     /// The container has exited, after this many restarts.
     Exited(i32),
@@ -69,7 +73,9 @@ impl Diagnosis {
             None
         };
         Some(Diagnosis {
-            condition: if is_rejected || has_exited {
+            condition: if is_rejected {
+                Condition::Rejected
+            } else if has_exited {
                 Condition::Down
             } else {
                 Condition::Starting
@@ -113,6 +119,9 @@ impl UnreadyPod {
         }
         let timeout = self.timeout;
         match self.diagnosis.condition {
+            Condition::Rejected => elapsed >= timeout.min(DOWN_TIMEOUT),
+            // The program can depend on a service that was deployed together with it.
+            _ if self.blocks == Some(Blocked::Start) => false,
             // The kubelet's backoff can delay a start that would succeed, so only a new exit counts.
             Condition::Exited(_) if self.diagnosis.condition == first => false,
             Condition::Exited(_) | Condition::Down => elapsed >= timeout.min(DOWN_TIMEOUT),
@@ -141,6 +150,11 @@ impl UnreadyPod {
                 "A change to a Secret or a watched file".to_owned(),
                 "kubesup does not roll back this change. The other Pods wait until you fix it."
                     .to_owned(),
+            )
+        } else if self.blocks == Some(Blocked::Start) {
+            (
+                format!("The start of {workload}"),
+                "kubesup keeps trying. Apply a fix.".to_owned(),
             )
         } else {
             (
