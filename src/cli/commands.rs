@@ -55,7 +55,7 @@ pub enum Invocation {
 #[derive(Debug)]
 pub enum Command {
     /// Write a new project.
-    Init(init::Arguments),
+    Init(Box<init::Arguments>),
     /// Print the program's configuration.
     Config(Box<config::arguments::Arguments>),
     /// Print the required RBAC manifests.
@@ -78,7 +78,7 @@ impl Command {
         let env = ProcessEnv::read();
         env.start_log(log::WriteMode::Direct)?;
         match self {
-            Command::Init(arguments) => init::init(&arguments).map(|()| 0),
+            Command::Init(arguments) => block_on(init::init(*arguments)),
             Command::Config(arguments) => config::config(&arguments, &env).map(|()| 0),
             Command::Render(arguments) => render::render(&arguments, &env).map(|()| 0),
             Command::Check(arguments) => check::check(&arguments, &env),
@@ -158,7 +158,7 @@ impl Cli {
                 Invocation::Client(Command::Render(Box::new(flags.into_arguments(matches)?)))
             }
             Cli::Config(flags) => Invocation::Client(flags.into_command(matches)),
-            Cli::Init(arguments) => Invocation::Client(Command::Init(arguments)),
+            Cli::Init(arguments) => Invocation::Client(Command::Init(Box::new(arguments))),
             Cli::Install(flags) => Invocation::Install(flags.directory),
             Cli::Check(flags) => {
                 Invocation::Client(Command::Check(Box::new(flags.into_arguments(matches))))

@@ -1,22 +1,25 @@
 //! Tests `kubesup init` without a cluster. `tests/node/readme/project.sh` deploys its project.
 #![expect(clippy::disallowed_methods, reason = "bash is a child of the test")]
 
+mod image;
+
 use std::fs;
 use std::process::Command;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use crate::support::image_tool::with_image;
 use crate::support::kubectl::kubectl_program;
 use crate::support::kubesup::binary;
 use crate::support::package::TestDir;
 
+/// Defines the command `kubesup`. `init` finds only the programs in `tools/`, so it contacts no registry.
+const KUBESUP: &str = r#"tools=$PWD/tools; kubesup() { if [ "$1" = init ]; then PATH=$tools "$0" "$@"; else "$0" "$@"; fi; }"#;
+
 /// Runs a script in the directory, and returns its exit status with both output streams.
 fn bash(dir: &TestDir, script: &str) -> (i32, String) {
     let output = Command::new("bash")
-        .args([
-            "-ec",
-            &format!("exec 2>&1; kubesup() {{ \"$0\" \"$@\"; }}; {script}"),
-        ])
+        .args(["-ec", &format!("exec 2>&1; {KUBESUP}; {script}")])
         .arg(binary())
         .current_dir(dir.path())
         .env_remove("XDG_RUNTIME_DIR")
@@ -326,7 +329,7 @@ fn project_passes_check_and_has_output_of_rbac() {
         ("kubesup", "1"),
         (&longest, "8080"),
     ] {
-        let output = succeeds(&TestDir::new(), &format!(
+        let output = succeeds(&with_image(&json!({})), &format!(
             "mkdir {name}; cd {name}; kubesup init . --image app --port {ports} -- app
              kubesup check --strict -k .
              cp rbac.yaml first; kubesup rbac -k . | cmp - first; kubesup rbac -k . >rbac.yaml; cmp rbac.yaml first
@@ -431,6 +434,37 @@ fn invalid_input_names_fix_and_writes_nothing() {
             "pass their relative paths",
         ),
         ("web --health-check /healthz", 64, "exec:COMMAND"),
+        ("web --image app -- --verbose", 64, "name the program"),
+        ("web --kubesup-image=-x", 64, "an image reference"),
+        ("web --user redis", 64, "numeric IDs"),
+        ("web --user=-1", 64, "numeric IDs"),
+        ("web --check ''", 64, "missing command"),
+        ("web --reconfigure HUP", 64, "signal:HUP"),
+        (
+            "web --reconfigure-confirm workers",
+            64,
+            "--reconfigure <METHOD>",
+        ),
+        (
+            "web --reconfigure restart --reconfigure-confirm workers",
+            1,
+            "no reload to confirm",
+        ),
+        ("web --stop-signal NOPE", 64, "such as QUIT"),
+        ("web --template a.conf=etc/a", 64, "absolute path"),
+        ("web --template a.conf=/etc/app/", 64, "absolute path"),
+        ("web --template a.conf=/a,b=/b", 64, "absolute path"),
+        ("web --template a.conf=/kubesup/a", 64, "outside /kubesup"),
+        (
+            "web --template a.conf=/a/b --template b/a.conf=/a/b/c",
+            64,
+            "its own path",
+        ),
+        (
+            "web --template a.conf=/etc/a.conf --user 1",
+            64,
+            "name the path in the command",
+        ),
         ("web --template binary", 64, "kubesup.dev/files"),
         ("web --template large", 64, "in the image"),
         ("web --template endless", 64, "in the image"),

@@ -9,7 +9,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::rules::{BlockKind, files};
-use crate::support::kubesup::Kubesup;
+use crate::support::image_tool::with_image;
+use crate::support::kubesup::{Kubesup, binary};
 use crate::support::package::TestDir;
 use crate::support::port::Port;
 use crate::support::{WAIT_TIMEOUT, network, repository, wait_for, wait_until};
@@ -18,6 +19,8 @@ use crate::support::{WAIT_TIMEOUT, network, repository, wait_for, wait_until};
 struct Program {
     /// The heading of the recipe.
     name: &'static str,
+    /// The configuration of the recipe's image.
+    image: Value,
     /// Replacements for the image's scripts and paths in the recipe.
     replacements: &'static [(&'static str, &'static str)],
     /// A shell command that prepares the data directory.
@@ -67,6 +70,11 @@ macro_rules! programs {
         )*
 
         #[test]
+        fn projects_have_settings_of_charts() {
+            $(verify_project(&$program);)*
+        }
+
+        #[test]
         fn every_recipe_has_test() {
             let shown: Vec<_> = files(BlockKind::Recipe).into_iter().map(|block| block.text).collect();
             assert_eq!(shown, [$($program.recipe()),*]);
@@ -77,6 +85,10 @@ macro_rules! programs {
 programs! {
     nginx: Program {
         name: "nginx",
+        image: json!({
+            "Entrypoint": ["/docker-entrypoint.sh"], "Cmd": ["nginx", "-g", "daemon off;"],
+            "ExposedPorts": {"80/tcp": {}}, "StopSignal": "SIGQUIT",
+        }),
         replacements: &[("/docker-entrypoint.sh, nginx,", "nginx, -e, stderr, -p, $DATA,"), ("nginx -t", "nginx -t -e stderr -p $DATA")],
         setup: None,
         file: ("nginx.conf", "pid pid; error_log stderr; events {}
@@ -93,6 +105,10 @@ programs! {
     },
     haproxy: Program {
         name: "HAProxy",
+        image: json!({
+            "Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["haproxy", "-f", "/usr/local/etc/haproxy/haproxy.cfg"],
+            "User": "haproxy", "StopSignal": "SIGUSR1",
+        }),
         replacements: &[("docker-entrypoint.sh, haproxy", "haproxy, -W, -db")],
         setup: None,
         file: ("haproxy.cfg", "global
@@ -109,6 +125,10 @@ programs! {
     },
     nats: Program {
         name: "NATS",
+        image: json!({
+            "Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["nats-server", "--config", "/etc/nats/nats-server.conf"],
+            "ExposedPorts": {"4222/tcp": {}, "6222/tcp": {}, "8222/tcp": {}},
+        }),
         replacements: &[("docker-entrypoint.sh, ", "")],
         setup: None,
         file: ("nats-server.conf", "listen: 127.0.0.1:$PORT
@@ -122,6 +142,10 @@ programs! {
     },
     httpd: Program {
         name: "Apache httpd",
+        image: json!({
+            "Cmd": ["httpd-foreground"],
+            "ExposedPorts": {"80/tcp": {}}, "StopSignal": "SIGWINCH",
+        }),
         replacements: &[("httpd-foreground", "apache2, -DFOREGROUND, -d, $DATA"), ("httpd -t", "apache2 -t -d $DATA")],
         setup: Some("m=/usr/lib/apache2/modules; [ ! -d $UNPACKED$m ] || m=$UNPACKED$m; ln -s $m $DATA"),
         file: ("httpd.conf", "LoadModule mpm_event_module modules/mod_mpm_event.so
@@ -140,6 +164,10 @@ programs! {
     },
     pgbouncer: Program {
         name: "PgBouncer",
+        image: json!({
+            "Entrypoint": ["/entrypoint.sh"], "Cmd": ["/usr/bin/pgbouncer", "/etc/pgbouncer/pgbouncer.ini"],
+            "User": "postgres", "ExposedPorts": {"5432/tcp": {}},
+        }),
         replacements: &[("/usr/bin/", "")],
         setup: None,
         file: ("pgbouncer.ini", "[pgbouncer]
@@ -156,6 +184,10 @@ programs! {
     },
     prometheus: Program {
         name: "Prometheus",
+        image: json!({
+            "Entrypoint": ["/bin/prometheus"], "Cmd": ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"],
+            "User": "nobody", "ExposedPorts": {"9090/tcp": {}},
+        }),
         replacements: &[
             ("/bin/prometheus", "prometheus, --web.listen-address=127.0.0.1:$PORT"),
             ("=/prometheus", "=$DATA"),
@@ -168,6 +200,10 @@ programs! {
     },
     php_fpm: Program {
         name: "PHP-FPM",
+        image: json!({
+            "Entrypoint": ["docker-php-entrypoint"], "Cmd": ["php-fpm"],
+            "ExposedPorts": {"9000/tcp": {}}, "StopSignal": "SIGQUIT",
+        }),
         replacements: &[("docker-php-entrypoint, php-fpm", "php-fpm, -n"), ("php-fpm -t", "php-fpm -n -t")],
         setup: None,
         file: ("php-fpm.conf", "[global]
@@ -190,6 +226,10 @@ programs! {
     },
     postgresql: Program {
         name: "PostgreSQL",
+        image: json!({
+            "Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["postgres"],
+            "ExposedPorts": {"5432/tcp": {}}, "StopSignal": "SIGINT",
+        }),
         replacements: &[("docker-entrypoint.sh, ", "")],
         setup: Some("initdb --no-sync --no-locale --auth=trust --username=postgres $DATA"),
         file: ("postgresql.conf", "listen_addresses = '127.0.0.1'
@@ -205,6 +245,10 @@ programs! {
     },
     caddy: Program {
         name: "Caddy",
+        image: json!({
+            "Cmd": ["caddy", "run", "--config", "/etc/caddy/Caddyfile", "--adapter", "caddyfile"],
+            "ExposedPorts": {"80/tcp": {}, "443/tcp": {}, "2019/tcp": {}},
+        }),
         replacements: &[],
         setup: None,
         file: ("Caddyfile", "{
@@ -226,10 +270,20 @@ fn page() -> String {
 }
 
 impl Program {
-    /// Returns the code block under the program's heading.
+    /// Returns the values for a chart.
     fn recipe(&self) -> String {
-        let (page, start) = (page(), format!("## {}\n\n```yaml\n", self.name));
-        let (_, rest) = page.split_once(&start).expect("a recipe");
+        self.block("yaml")
+    }
+
+    /// Returns the first code block in a language under the program's heading.
+    fn block(&self, language: &str) -> String {
+        let page = page();
+        let (_, rest) = page
+            .split_once(&format!("## {}\n", self.name))
+            .expect("a recipe");
+        let (_, rest) = rest
+            .split_once(&format!("```{language}\n"))
+            .expect("a block");
         rest.split_once("```").expect("a fence").0.to_owned()
     }
 
@@ -422,6 +476,49 @@ fn wait_refused(workload: &Workload<'_>, kubesup: &Kubesup) {
         None => kubesup.wait_readyz("failed with status 1"),
         Some(_) => kubesup.wait_readyz("the program did not confirm the reload: waited 10s"),
     };
+}
+
+/// Runs the recipe's `init` command. The project must have the settings that the other tests run with the program.
+#[expect(clippy::disallowed_methods, reason = "bash is a child of the test")]
+fn verify_project(program: &Program) {
+    let (dir, file) = (with_image(&program.image), program.file.0);
+    dir.write(file, "");
+    let script = format!(
+        "kubesup() {{ PATH=tools \"$0\" \"$@\"; }}; {}",
+        program.block("sh")
+    );
+    let output = Command::new("bash")
+        .args(["-ec", &script])
+        .arg(binary())
+        .current_dir(dir.path())
+        .output()
+        .expect("bash");
+    assert!(output.status.success(), "{output:?}");
+    let manifest = std::fs::read(dir.path().join("app/deployment.yaml")).expect("a manifest");
+    let deployment: Value = serde_yaml::from_slice(&manifest).expect("YAML");
+    let pod = &deployment["spec"]["template"];
+    let annotations = &pod["metadata"]["annotations"];
+    assert!(annotations["kubesup.dev/health-check"].is_string(), "{pod}");
+
+    let rendered = format!("/kubesup/svc/app/config/{file}");
+    let path = if let Some(link) = annotations["kubesup.dev/link"].as_str() {
+        link.split_once('=').expect("FILE=PATH").1
+    } else {
+        assert!(
+            pod["spec"]["containers"][0]["args"]
+                .to_string()
+                .contains(&rendered),
+            "{pod}"
+        );
+        &rendered
+    };
+    let chart = program
+        .recipe()
+        .replace(&format!("/kubesup/svc/app/files/{file}"), path);
+    let chart: Value = serde_yaml::from_str(&chart).expect("YAML");
+    for (key, value) in chart["podAnnotations"].as_object().expect("annotations") {
+        assert_eq!(&annotations[key], value, "{}: {key}", program.name);
+    }
 }
 
 fn verify_reloads(program: &Program) {

@@ -55,6 +55,10 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("make ", Mode::MakeDryRun),
     ("docker build ", Mode::BuildImage),
     ("docker load ", Mode::BuildImage),
+    (
+        "kubesup init app ",
+        Mode::Skip("the `recipes` module runs the command"),
+    ),
     ("kubesup render ", Mode::Local),
     ("kubesup check -f app.yaml", Mode::WithAppManifest),
     ("kubesup run core/redis ", Mode::WithAppManifest),

@@ -19,6 +19,7 @@ pub mod browser;
 pub mod contract;
 pub mod files_pod;
 pub mod forwarding;
+pub mod image_tool;
 pub mod kubectl;
 pub mod kubesup;
 pub mod namespace;

@@ -1,23 +1,32 @@
 //! Implements `kubesup init`: writes a project from the files in `init/starter` and the user's templates.
 
 mod arguments;
+mod container;
 mod directory;
+mod image;
+mod placement;
 mod templates;
+mod warning;
 
 use std::path::Path;
 
 pub use arguments::Arguments;
-use arguments::{Port, Protocol};
+use arguments::Protocol;
+use container::{Container, User};
 use handlebars::Handlebars;
+use image::Image;
 use kubesup_manifests::yaml;
 use kubesup_settings::names::is_label;
+use kubesup_settings::printable;
+use placement::Placement;
 use serde_json::{Value, json};
 use templates::Template;
+use warning::Warning;
 
 use super::failure::print_error;
 use super::inspect::print;
 use super::rbac;
-use super::suggest::quoted;
+use super::suggest::{line as shell_line, quoted};
 use crate::StartError;
 
 macro_rules! starter {
@@ -41,15 +50,42 @@ const STARTER: [(&str, &str); 12] = starter![
 ];
 
 /// Writes the project and prints the next steps. After an error, no file has changed.
-pub fn init(arguments: &Arguments) -> Result<(), StartError> {
-    let name = project_name(&arguments.directory).map_err(|line| StartError::Usage(vec![line]))?;
-    if arguments.command.first().is_some_and(String::is_empty) {
-        let line = "invalid command: its first word is empty; name the program after --";
-        return Err(StartError::Usage(vec![line.to_owned()]));
-    }
+pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
+    let usage = |line| StartError::Usage(vec![line]);
+    let name = project_name(&arguments.directory).map_err(usage)?;
     let templates = templates::read(&arguments.templates).map_err(StartError::Usage)?;
-    let command = templates::redirect(&arguments.command, &templates, &name);
-    let context = context(arguments, &name, &templates, &command);
+    let mut warnings = Vec::new();
+    let config = match image::read(&arguments.image).await {
+        Ok(image) => {
+            print(&describe(&arguments.image, &image))?;
+            Some(image.config)
+        }
+        Err(error) if arguments.command.is_empty() => {
+            return Err(StartError::Problems(vec![format!(
+                "{error}; make the image available to one of these tools, or pass its entrypoint and command after --, \
+                 with --user, --port and --stop-signal"
+            )]));
+        }
+        Err(error) => {
+            warnings.push(Warning::UnreadableImage(error));
+            None
+        }
+    };
+    let container = Container::new(&arguments, config.as_ref(), &mut warnings);
+    let program = container.command.first().map_or("", String::as_str);
+    if program.is_empty() || program.starts_with('-') {
+        return Err(usage(format!(
+            "invalid command: expected a program, but found {program:?}; name the program or the image's entrypoint after --"
+        )));
+    }
+    let placement = Placement::new(&templates, &container, &name, &mut warnings)
+        .map_err(|error| usage(error.to_string()))?;
+    if let Some(check) = &arguments.check
+        && let Some(path) = placement.unchecked(&container.command, check)
+    {
+        warnings.push(Warning::UncheckedFile(path.to_owned()));
+    }
+    let context = context(&arguments, &name, &templates, &container, &placement);
 
     let mut files = Vec::new();
     for (path, source) in STARTER {
@@ -65,21 +101,39 @@ pub fn init(arguments: &Arguments) -> Result<(), StartError> {
     }
     directory::create(&arguments.directory, &files)?;
 
-    for template in &templates {
-        let path = template.rendered_path(&name);
-        let mut texts = command
-            .iter()
-            .chain(templates.iter().map(|other| &other.text));
-        if !texts.any(|text| text.contains(&path)) {
-            print_error(&format!(
-                "warning: the program may not read {}: neither the command nor a template names {path}; use that path in \
-                 deployment.yaml, or {{{{pkg.svc_config_path}}}} in the template that includes it, unless the include is \
-                 relative to that template",
-                template.path
-            ));
-        }
+    print(&render(include_str!("init/next-steps.txt"), &context)?)?;
+    for warning in warnings {
+        print_error(&format!("warning: {warning}"));
     }
-    print(&render(include_str!("init/next-steps.txt"), &context)?)
+    Ok(0)
+}
+
+/// Formats the image's own configuration, before the arguments override it.
+fn describe(reference: &str, Image { tool, config }: &Image) -> String {
+    let rows = [
+        (
+            "Entrypoint:",
+            shell_line(config.entrypoint.as_deref().unwrap_or_default()),
+        ),
+        (
+            "Command:",
+            shell_line(config.cmd.as_deref().unwrap_or_default()),
+        ),
+        ("User:", config.user().to_owned()),
+        ("Ports:", config.ports().join(", ")),
+        (
+            "Stop signal:",
+            config.stop_signal().unwrap_or("SIGTERM").to_owned(),
+        ),
+    ];
+    let lines = rows.map(|(label, value)| {
+        let value = if value.is_empty() { "none" } else { &value };
+        format!("  {label:14}{}\n", printable::line(value))
+    });
+    format!(
+        "Read the image {reference} with {tool}:\n{}\n",
+        lines.concat()
+    )
 }
 
 /// Returns the directory's name, which becomes the name of the Service and of the other objects.
@@ -98,34 +152,43 @@ fn project_name(directory: &Path) -> Result<String, String> {
     ))
 }
 
-fn context(arguments: &Arguments, name: &str, templates: &[Template], command: &[String]) -> Value {
-    let mut ports: Vec<Port> = Vec::new();
-    for port in &arguments.ports {
-        if !ports.contains(port) {
-            ports.push(*port);
-        }
-    }
+fn context(
+    arguments: &Arguments,
+    name: &str,
+    templates: &[Template],
+    container: &Container,
+    placement: &Placement<'_>,
+) -> Value {
+    let ports = &container.ports;
     let tcp = ports.iter().find(|port| port.protocol == Protocol::Tcp);
     let health_port = tcp.or(ports.first());
     let port_check =
         health_port.map(|port| format!("{}://pod-ip:{}", port.protocol.name(), port.number));
     let health_check = arguments.health_check.clone().or(port_check);
-    // The kubelet turns `$$` into `$`.
-    let words = command
-        .iter()
-        .map(|word| scalar(&word.replace("$$", "$$$$")));
+    let command = placement.redirect(&container.command);
+    let setting = |value: &Option<String>, prefix| {
+        Some(scalar(&placement.redirect_setting(value.as_ref()?, prefix)))
+    };
     json!({
         "directory": quoted(arguments.directory.as_os_str()),
         "name": name,
         "yaml_name": scalar(name),
         "image": scalar(&arguments.image),
         "kubesup_image": scalar(&arguments.kubesup_image),
-        "command": words.collect::<Vec<_>>(),
+        "command": command.iter().map(|word| scalar(word)).collect::<Vec<_>>(),
+        "user": container.user,
+        "ids": arguments.user,
+        "stop_signal": container.stop_signal.as_deref().map(scalar),
+        "check": setting(&arguments.check, ""),
+        "reconfigure": setting(&arguments.reconfigure, "exec:"),
+        "confirmation": arguments.reconfigure_confirm.as_deref().map(scalar),
+        "links": (!placement.links.is_empty()).then(|| scalar(&placement.links.join(", "))),
+        "mounts": placement.mounts.iter().map(|path| scalar(path)).collect::<Vec<_>>(),
         "ports": ports,
         "health_port": health_port,
-        "health_check": health_check.as_deref().map(scalar),
+        "health_check": setting(&health_check, "exec:"),
         "is_port_check": arguments.health_check.is_none() && health_port.is_some(),
-        "has_low_port": ports.iter().any(|port| port.number < 1024),
+        "needs_sysctl": container.user != User::Root && ports.iter().any(|port| port.number < 1024),
         "directories": templates::directories(templates),
         "first_template": templates.first().map_or("FILE", |template| &template.path),
     })

@@ -94,8 +94,8 @@ fn with_dashes(arguments: &[OsString], at: usize) -> Vec<OsString> {
 }
 
 /// Joins the arguments with shell quoting.
-fn line(words: &[OsString]) -> String {
-    let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
+pub(super) fn line(words: &[impl AsRef<OsStr>]) -> String {
+    let words: Vec<String> = words.iter().map(|word| quoted(word.as_ref())).collect();
     words.join(" ")
 }
 

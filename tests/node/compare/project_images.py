@@ -22,11 +22,14 @@ VERSIONS = {
 
 
 def pack(files: dict[str, bytes]) -> bytes:
+    """Returns a tar archive. A name that ends in a slash is a directory with the mode of /tmp."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         for name, content in files.items():
             member = tarfile.TarInfo(name)
             member.size = len(content)
+            if name.endswith("/"):
+                member.type, member.mode = tarfile.DIRTYPE, 0o1777
             archive.addfile(member, io.BytesIO(content))
     return buffer.getvalue()
 
@@ -58,7 +61,8 @@ def import_images() -> None:
     base = next(path for path in map(Path, os.environ["NODE_IMAGES"].split()) if path.name.startswith("nginx-"))
     command = [f"{os.environ['NODE_CONTAINERD']}/ctr", "--namespace=k8s.io", "images", "import", "-"]
     for version, files in VERSIONS.items():
-        layer = pack({path: text.replace("VERSION", version).encode() for path, text in files.items()})
+        contents = {path: text.replace("VERSION", version).encode() for path, text in files.items()}
+        layer = pack(contents | {"tmp/": b""})
         archive = add_layer(base, layer, f"docker.io/library/app:{version}")
         result = subprocess.run(command, input=archive, capture_output=True)
         if result.returncode != 0:

@@ -78,10 +78,11 @@ class ProjectTrial(Trial):
         command = ["sh", "-c", f'{wrapper} nginx -g "daemon off;" -c "$0"']
         if self.way is Way.KUBESUP:
             (self._directory / "nginx.conf").write_text(first.nginx_conf)
-            flags = ["--image=app:1", f"--port={PORT}", "--template=nginx.conf"]
+            flags = ["--image=app:1", f"--port={PORT}", "--template=nginx.conf", "--user=65534:65534"]
             flags += [f"--health-check=http://pod-ip:{PORT}/"] if http else []
             init = [os.environ["NODE_KUBESUP"], "init", "app", *flags, "--", *command, "nginx.conf"]
-            status, _, errors = self._execute(["env", f"--chdir={self._directory}", *init], TIMEOUT)
+            # The image is only on the node, so init must find no tool that would query a registry.
+            status, _, errors = self._execute(["env", f"--chdir={self._directory}", "PATH=/nonexistent", *init], TIMEOUT)
             self.expect(status == 0, f"kubesup init succeeds: {errors}")
             (self._project / "default.toml").write_text(f'value = "{FIRST.value}"\n')
         else:

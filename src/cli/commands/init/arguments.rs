@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use kubesup_settings::HealthCheck;
 use kubesup_settings::private::Audience;
+use kubesup_settings::{Confirmation, HealthCheck, Reconfigure, command, signal};
 use serde::Serialize;
 
 use crate::commands::DEFAULT_IMAGE;
@@ -13,16 +13,20 @@ const HELP: &str = "\
 The project has your files as templates, their values, sample hooks, and the manifests of a group
 with a canary. Deploy it with kubectl apply -k DIR. The command never overwrites a file.
 
-kubesup renders each template to its relative path in /kubesup/svc/NAME/config/. If an argument of
-COMMAND is the path of a --template, or ends with = and that path, the rendered file's path replaces
-it. Kubernetes expands $(VARIABLE) in COMMAND.
+kubesup reads the image's entrypoint, command, user, ports and stop signal with docker, podman, skopeo
+or crane, and pulls the image if necessary. Arguments override them. With COMMAND, no tool is required.
+
+kubesup renders each FILE to its relative path in /kubesup/svc/NAME/config/, and provides it at PATH.
+If a word of a command is FILE or PATH, or ends with = and that path, it then names the rendered file.
+Kubernetes expands $(VARIABLE) in COMMAND.
 
 Examples:
-  # Run a program with your configuration file
-  kubesup init web --image my-app:1.0 --port 8080 --template app.conf -- app -c app.conf
+  # Replace a file of the image
+  kubesup init web --image nginx --template default.conf=/etc/nginx/conf.d/default.conf
 
-  # Test each edit with a request
-  kubesup init web --image my-app:1.0 --port 80 --health-check http://pod-ip:80/healthz -- app";
+  # Run your own command, and test each edit with a request
+  kubesup init web --image my-app:1.0 --port 80 --health-check http://pod-ip:80/healthz \\
+    --template app.conf -- app -c app.conf";
 
 /// The port of kubesup's HTTP API in the project.
 const SUPERVISOR_PORT: u16 = 9631;
@@ -37,24 +41,49 @@ pub struct Arguments {
     /// Image that contains the program
     #[arg(long, value_parser = parse_image)]
     pub(super) image: String,
-    /// Port on which the program listens, if any. Can be repeated
+    /// Port on which the program listens, if any. Can be repeated [default: the image's port, if it has exactly one]
     #[arg(long = "port", value_name = "PORT[/udp]", value_parser = parse_port)]
     pub(super) ports: Vec<Port>,
-    #[arg(long, value_name = "CHECK", value_parser = parse_health_check)]
+    #[arg(long, value_name = "CHECK", value_parser = validated(HealthCheck::parse))]
     #[arg(
         help = "Check that fails if the program does not work: http[s]://pod-ip:PORT/PATH or exec:COMMAND \
                   [default: connect to the first TCP port]"
     )]
     pub(super) health_check: Option<String>,
-    /// Configuration file in or under the working directory, to copy into the project as a template. Can be repeated
-    #[arg(long = "template", value_name = "FILE")]
-    pub(super) templates: Vec<PathBuf>,
+    /// Configuration file in or under the working directory, and the path at which the program reads it. Can be repeated
+    #[arg(long = "template", value_name = "FILE[=PATH]")]
+    pub(super) templates: Vec<String>,
+    /// Command that validates changed files before the program loads them, such as "nginx -t"
+    #[arg(long, value_name = "COMMAND", value_parser = validated(command::parse))]
+    pub(super) check: Option<String>,
+    #[arg(long, value_name = "METHOD", value_parser = validated(Reconfigure::parse))]
+    #[arg(
+        help = "Method for reloading the program: signal:HUP, http[s]://:PORT/PATH, exec:COMMAND, restart or none \
+                  [default: an edit restarts the program]"
+    )]
+    pub(super) reconfigure: Option<String>,
+    /// Evidence that the program completed a reload, within 10 seconds: "workers" or output:TEXT
+    #[arg(long, value_name = "EVIDENCE", requires = "reconfigure", value_parser = validated(Confirmation::parse))]
+    pub(super) reconfigure_confirm: Option<String>,
+    /// Signal that stops the program gracefully [default: the image's STOPSIGNAL]
+    #[arg(long, value_name = "SIGNAL", value_parser = validated(parse_signal))]
+    pub(super) stop_signal: Option<String>,
+    /// User that runs the container. Any UID except 0 meets the restricted Pod Security Standard [default: the image's user]
+    #[arg(long, value_name = "UID[:GID]", value_parser = parse_ids)]
+    pub(super) user: Option<Ids>,
     /// kubesup image for the init container
     #[arg(long, value_name = "IMAGE", default_value = DEFAULT_IMAGE, value_parser = parse_image)]
     pub(super) kubesup_image: String,
-    /// Command that runs the program in the foreground. It replaces the image's entrypoint
-    #[arg(last = true, required = true)]
+    /// Command that runs the program in the foreground. It replaces both the image's entrypoint and its command
+    #[arg(last = true)]
     pub(super) command: Vec<String>,
+}
+
+/// The Pod's `runAsUser` and `runAsGroup`.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Ids {
+    pub(super) uid: i32,
+    gid: Option<i32>,
 }
 
 /// A port of the program and of its Service.
@@ -80,14 +109,32 @@ impl Protocol {
     }
 }
 
-fn parse_health_check(text: &str) -> Result<String, String> {
-    match HealthCheck::parse(text) {
+/// Returns a parser that validates the value of a setting, and keeps its text for the annotation.
+fn validated<T, E: ToString>(
+    parse: fn(&str) -> Result<T, E>,
+) -> impl Fn(&str) -> Result<String, String> + Clone {
+    move |text| match parse(text) {
         Ok(_) => Ok(text.to_owned()),
-        Err(reason) => Err(Audience::Trusted.view(&reason).into_owned()),
+        Err(reason) => Err(Audience::Trusted.view(&reason.to_string()).into_owned()),
     }
 }
 
-fn parse_port(text: &str) -> Result<Port, &'static str> {
+fn parse_signal(text: &str) -> Result<i32, &'static str> {
+    signal::number(text).ok_or("expected a name such as QUIT, or a number from 1 to 64")
+}
+
+fn parse_ids(text: &str) -> Result<Ids, &'static str> {
+    let ids: Vec<_> = text.split(':').map(|id| id.parse().ok()).collect();
+    match ids[..] {
+        [Some(uid @ 0..)] => Ok(Ids { uid, gid: None }),
+        [Some(uid @ 0..), gid @ Some(0..)] => Ok(Ids { uid, gid }),
+        _ => {
+            Err("expected numeric IDs such as 999 or 999:999, because Kubernetes accepts no names")
+        }
+    }
+}
+
+pub(super) fn parse_port(text: &str) -> Result<Port, &'static str> {
     let (number, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = match protocol.to_ascii_lowercase().as_str() {
         "tcp" => Protocol::Tcp,
@@ -102,7 +149,9 @@ fn parse_port(text: &str) -> Result<Port, &'static str> {
 }
 
 fn parse_image(text: &str) -> Result<String, &'static str> {
-    if text.is_empty() || !text.chars().all(|c| c.is_ascii_graphic()) {
+    if !text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[')
+        || !text.chars().all(|c| c.is_ascii_graphic())
+    {
         return Err("expected an image reference, such as nginx:1.28");
     }
     Ok(text.to_owned())

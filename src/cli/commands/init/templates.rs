@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Component, Path};
 
 use kubesup_render::template::escape;
+use kubesup_settings::Link;
 use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::names::is_word;
 use kubesup_settings::paths::SERVICES;
@@ -29,6 +30,8 @@ pub(super) struct Template {
     pub(super) path: String,
     /// A template that renders as the file's content.
     pub(super) text: String,
+    /// The absolute path at which the image expects the file.
+    pub(super) destination: Option<String>,
 }
 
 impl Template {
@@ -54,7 +57,7 @@ impl Template {
 
 /// The reason why a file cannot be a template.
 #[derive(Debug, thiserror::Error)]
-enum TemplateError {
+pub(super) enum TemplateError {
     #[error("{0}; pass the path of a readable file")]
     Read(#[from] std::io::Error),
     #[error(
@@ -70,6 +73,14 @@ enum TemplateError {
     #[error("it is given twice; pass each file once")]
     Duplicate,
     #[error(
+        "expected FILE=PATH with the absolute path of a file outside /kubesup, as in app.conf=/etc/app/app.conf"
+    )]
+    Destination,
+    #[error(
+        "its PATH overlaps that of another template; give each file its own path, including the file's name"
+    )]
+    Overlap,
+    #[error(
         "it is not UTF-8 text; omit it, and provide it later with the annotation kubesup.dev/files"
     )]
     Binary,
@@ -79,13 +90,13 @@ enum TemplateError {
     TooLarge,
 }
 
-/// Reads all files, or returns a message for each invalid file.
-pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Template>, Vec<String>> {
+/// Reads the file of each `FILE[=PATH]`, or returns a message for each invalid file.
+pub(super) fn read(arguments: &[String]) -> Result<Vec<Template>, Vec<String>> {
     let (mut templates, mut problems) = (Vec::new(), Vec::new());
-    for path in paths {
-        match read_one(path, &templates) {
+    for argument in arguments {
+        match read_one(argument, &templates) {
             Ok(template) => templates.push(template),
-            Err(error) => problems.push(format!("cannot use template {}: {error}", path.display())),
+            Err(error) => problems.push(format!("cannot use template {argument}: {error}")),
         }
     }
     if problems.is_empty() {
@@ -95,8 +106,12 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Template>, Vec<String>> {
     }
 }
 
-fn read_one(source: &Path, earlier: &[Template]) -> Result<Template, TemplateError> {
-    let path = relative_path(source)?;
+fn read_one(argument: &str, earlier: &[Template]) -> Result<Template, TemplateError> {
+    let (source, destination) = match argument.split_once('=') {
+        Some((source, path)) => (source, Some(parse_destination(path, earlier)?)),
+        None => (argument, None),
+    };
+    let path = relative_path(source.as_ref())?;
     if earlier.iter().any(|other| other.path == path) {
         return Err(TemplateError::Duplicate);
     }
@@ -110,6 +125,7 @@ fn read_one(source: &Path, earlier: &[Template]) -> Result<Template, TemplateErr
     }
     let template = Template {
         path,
+        destination,
         text: escape(str::from_utf8(&bytes).map_err(|_| TemplateError::Binary)?),
     };
     let siblings = earlier
@@ -121,8 +137,23 @@ fn read_one(source: &Path, earlier: &[Template]) -> Result<Template, TemplateErr
     Ok(template)
 }
 
+fn parse_destination(text: &str, earlier: &[Template]) -> Result<String, TemplateError> {
+    let path = Path::new(text);
+    match Link::parse(&format!("file={text}")).as_deref() {
+        Ok([link]) if link.path == path && !path.starts_with("/kubesup") => {}
+        _ => return Err(TemplateError::Destination),
+    }
+    let mut others = earlier
+        .iter()
+        .filter_map(|other| other.destination.as_ref());
+    if others.any(|other| path.starts_with(other) || Path::new(other).starts_with(path)) {
+        return Err(TemplateError::Overlap);
+    }
+    Ok(text.to_owned())
+}
+
 /// Returns a path relative to the working directory, in which each name is valid as the key of a ConfigMap.
-fn relative_path(source: &Path) -> Result<String, TemplateError> {
+pub(super) fn relative_path(source: &Path) -> Result<String, TemplateError> {
     let absolute = std::path::absolute(source)?;
     let relative = absolute
         .strip_prefix(std::env::current_dir()?)
@@ -179,26 +210,4 @@ pub(super) fn directories(templates: &[Template]) -> Vec<Directory> {
         });
     }
     directories
-}
-
-/// Replaces a template's path with the path of the rendered file, in each argument `FILE` or `FLAG=FILE`.
-pub(super) fn redirect(command: &[String], templates: &[Template], project: &str) -> Vec<String> {
-    let words = command.iter().enumerate().map(|(index, word)| {
-        // This is a program in PATH, even if its configuration file has the same name.
-        if index == 0 && !word.contains('/') {
-            word.clone()
-        } else {
-            redirect_argument(word, templates, project)
-        }
-    });
-    words.collect()
-}
-
-fn redirect_argument(argument: &str, templates: &[Template], project: &str) -> String {
-    let (flag, value) = argument.split_at(argument.rfind('=').map_or(0, |at| at + 1));
-    let path = relative_path(value.as_ref()).unwrap_or_default();
-    match templates.iter().find(|template| template.path == path) {
-        Some(template) => format!("{flag}{}", template.rendered_path(project)),
-        None => argument.to_owned(),
-    }
 }

@@ -34,29 +34,63 @@ spec:
         # Exit if the program crashes twice in ten minutes, so that Kubernetes counts a restart and your alerts fire.
         kubesup.dev/restart-budget: 2/10m
 
+{{#if links}}
+        # Put a link to each rendered file at the path that the program reads, in place of the image's file.
+        kubesup.dev/link: {{links}}
+        kubesup.dev/link-replace: "true"
+
+{{/if}}
+{{#if check}}
+        # Test each edit before the program loads it.
+        kubesup.dev/check: {{check}}
+{{else}}
         # To test an edit before the program loads it, set a command, or use hooks/check:
         # kubesup.dev/check: PROGRAM --test /kubesup/svc/{{name}}/config/{{first_template}}
+{{/if}}
 
+{{#if reconfigure}}
+        # The method by which the program loads an edit of a value.
+        kubesup.dev/reconfigure: {{reconfigure}}
+{{#if confirmation}}
+        # Roll the edit back unless the program confirms the reload in time.
+        kubesup.dev/reconfigure-confirm: {{confirmation}}
+        kubesup.dev/reconfigure-timeout: 10s
+{{/if}}
+{{else}}
         # An edit of a value restarts the program. To reload it instead, first add the check, or edits do not become
         # stable. Then set its signal and a text that it prints only after a successful reload, or use
         # hooks/reconfigure. Try a broken file: if the program still prints the text, keep the restart.
         # kubesup.dev/reconfigure: signal:HUP
         # kubesup.dev/reconfigure-confirm: output:TEXT
         # kubesup.dev/reconfigure-timeout: 10s
+{{/if}}
 
+{{#if stop_signal}}
+        # The signal that stops the program gracefully, which is normally the image's STOPSIGNAL.
+        kubesup.dev/stop-signal: {{stop_signal}}
+{{else}}
         # If SIGTERM does not stop the program gracefully, set the image's STOPSIGNAL:
         # kubesup.dev/stop-signal: QUIT
+{{/if}}
     spec:
       serviceAccountName: {{yaml_name}}
       enableServiceLinks: false
       securityContext:
-        # If the program needs files that belong to a user of the image, use that user's IDs.
-        runAsUser: 65534
-        runAsGroup: 65534
-        fsGroup: 65534
+{{#if ids}}
+        runAsUser: {{ids.uid}}
+{{#if ids.gid includeZero=true}}
+        runAsGroup: {{ids.gid}}
+{{/if}}
+{{/if}}
+{{#if (eq user "numeric")}}
         runAsNonRoot: true
+{{/if}}
+{{#if (eq user "unknown")}}
+        # The image may start as root. Only this group can read the token, and a worker leaves it when it drops privileges.
+        fsGroup: 9631
+{{/if}}
         seccompProfile: {type: RuntimeDefault}
-{{#if has_low_port}}
+{{#if needs_sysctl}}
         # Allow this user to listen on ports below 1024.
         sysctls:
           - {name: net.ipv4.ip_unprivileged_port_start, value: "0"}
@@ -72,6 +106,8 @@ spec:
             - {name: kubesup, mountPath: /kubesup}
       containers:
         - name: main
+          # kubesup replaces the entrypoint. After an upgrade of the image, compare its entrypoint and command with args,
+          # and its STOPSIGNAL with kubesup.dev/stop-signal. Also check that its user is unchanged.
           image: {{image}}
           command: [/kubesup/kubesup, run, --package, /kubesup/package, --]
           args:
@@ -89,12 +125,20 @@ spec:
             timeoutSeconds: 5
           securityContext:
             allowPrivilegeEscalation: false
+{{#if (eq user "numeric")}}
             # Some images give their program this file capability, and it cannot start without it.
             capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}
-          # The program can write to /tmp and /kubesup/svc/{{name}}/data. Both are deleted with the Pod.
+{{/if}}
           volumeMounts:
             - {name: kubesup, mountPath: /kubesup}
-            - {name: tmp, mountPath: /tmp}
+{{#if (eq user "root")}}
+            - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+{{/if}}
+{{#each mounts}}
+            # This volume lets kubesup create links without root. It hides the image's files in the directory.
+            - name: links-{{@index}}
+              mountPath: {{this}}
+{{/each}}
             # For `kubectl exec POD -- kubesup status`.
             - {name: kubesup, mountPath: /usr/local/bin/kubesup, subPath: kubesup, readOnly: true}
             - {name: package, mountPath: /kubesup/package}
@@ -104,7 +148,23 @@ spec:
 {{/each}}
       volumes:
         - {name: kubesup, emptyDir: {}}
-        - {name: tmp, emptyDir: {}}
+{{#if (eq user "root")}}
+        # Only root can read this token. With it, an unprivileged worker could forge the values of a root process.
+        # An fsGroup can also read it, so do not set that to a group of the workers.
+        - name: token
+          projected:
+            defaultMode: 0400
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3607}
+              - configMap:
+                  name: kube-root-ca.crt
+                  items: [{key: ca.crt, path: ca.crt, mode: 0444}]
+              - downwardAPI:
+                  items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace} }]
+{{/if}}
+{{#each mounts}}
+        - {name: links-{{@index}}, emptyDir: {}}
+{{/each}}
         - name: package
           configMap: {name: {{name}}-package}
         - name: hooks

@@ -1,0 +1,200 @@
+//! Reads the configuration of an image with a tool on the user's machine, which has the credentials and the local images.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::process::Stdio;
+use std::time::Duration;
+
+use kubesup_settings::truncate;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::process::Command;
+
+use crate::commands::failure::print_error;
+
+/// The time that a tool has to print the configuration, which takes at most a few requests to a registry.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The time that a tool has to pull an image. It suffices for 1 GB at 15 Mbit/s.
+const PULL_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// The `config` object of the OCI image specification. Tools omit an unset field, or print it as empty or `null`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Config {
+    pub(super) entrypoint: Option<Vec<String>>,
+    pub(super) cmd: Option<Vec<String>>,
+    user: Option<String>,
+    stop_signal: Option<String>,
+    exposed_ports: Option<BTreeMap<String, Value>>,
+    volumes: Option<BTreeMap<String, Value>>,
+}
+
+impl Config {
+    /// Returns `USER[:GROUP]`, as names or IDs.
+    pub(super) fn user(&self) -> &str {
+        match self.user.as_deref() {
+            None | Some("") => "root",
+            Some(user) => user,
+        }
+    }
+
+    pub(super) fn stop_signal(&self) -> Option<&str> {
+        self.stop_signal.as_deref().filter(|name| !name.is_empty())
+    }
+
+    /// Returns the declared ports, such as `80/tcp`.
+    pub(super) fn ports(&self) -> Vec<&str> {
+        keys(self.exposed_ports.as_ref())
+    }
+
+    /// Returns the paths of the declared volumes.
+    pub(super) fn volumes(&self) -> Vec<&str> {
+        keys(self.volumes.as_ref())
+    }
+}
+
+fn keys(set: Option<&BTreeMap<String, Value>>) -> Vec<&str> {
+    let keys = set.into_iter().flat_map(BTreeMap::keys);
+    keys.map(String::as_str).collect()
+}
+
+/// An image that a tool has read.
+pub(super) struct Image {
+    pub(super) tool: &'static str,
+    pub(super) config: Config,
+}
+
+/// The reason why one tool did not provide the configuration.
+#[derive(Debug, thiserror::Error)]
+enum ToolError {
+    #[error("not in PATH")]
+    Missing,
+    #[error("{0}")]
+    Spawn(io::Error),
+    #[error("timed out after {0:?}")]
+    Timeout(Duration),
+    /// The last line of the tool's error output.
+    #[error("{0}")]
+    Failed(String),
+    #[error("unexpected output: {0}")]
+    Output(#[from] serde_json::Error),
+}
+
+/// The last error of each tool.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read image {reference} ({})", describe(.errors))]
+pub(super) struct ReadError {
+    reference: String,
+    errors: BTreeMap<&'static str, ToolError>,
+}
+
+fn describe(errors: &BTreeMap<&str, ToolError>) -> String {
+    let lines = errors
+        .iter()
+        .map(|(tool, error)| format!("{tool}: {error}"));
+    lines.collect::<Vec<_>>().join("; ")
+}
+
+/// Reads the image from local storage, or otherwise from its registry. Pulls it only as a last resort.
+pub(super) async fn read(reference: &str) -> Result<Image, ReadError> {
+    let qualified = qualify(reference);
+    let url = format!("docker://{qualified}");
+    let local = ["image", "inspect", reference];
+    let mut errors = BTreeMap::new();
+    for (tool, arguments) in [
+        ("docker", &local[..]),
+        ("podman", &local),
+        // On macOS, skopeo would look for a macOS image.
+        (
+            "skopeo",
+            &["--override-os=linux", "inspect", "--config", &url],
+        ),
+        ("crane", &["config", reference]),
+    ] {
+        match inspect(tool, arguments).await {
+            Ok(image) => return Ok(image),
+            Err(error) => errors.insert(tool, error),
+        };
+    }
+    for tool in ["docker", "podman"] {
+        if !matches!(errors.get(tool), Some(ToolError::Failed(_))) {
+            continue;
+        }
+        print_error(&format!("running {tool} pull {qualified}"));
+        let pulled = async {
+            run(tool, &["pull", "--quiet", &qualified], PULL_TIMEOUT).await?;
+            inspect(tool, &["image", "inspect", &qualified]).await
+        };
+        match pulled.await {
+            Ok(image) => return Ok(image),
+            Err(error) => errors.insert(tool, error),
+        };
+    }
+    let reference = reference.to_owned();
+    Err(ReadError { reference, errors })
+}
+
+/// Returns the reference as containerd interprets it. podman has no default registry, and skopeo rejects a tag next to
+/// a digest.
+fn qualify(reference: &str) -> String {
+    let registry = match reference.split_once('/') {
+        Some((host, _)) if host == "localhost" || host.contains(['.', ':']) => "",
+        _ => "docker.io/",
+    };
+    if let Some((tagged, digest)) = reference.split_once('@')
+        && let Some((name, tag)) = tagged.rsplit_once(':')
+        && !tag.contains('/')
+    {
+        return format!("{registry}{name}@{digest}");
+    }
+    format!("{registry}{reference}")
+}
+
+async fn inspect(tool: &'static str, arguments: &[&str]) -> Result<Image, ToolError> {
+    let output: Value = serde_json::from_slice(&run(tool, arguments, INSPECT_TIMEOUT).await?)?;
+    // docker and podman print a list of images. The other tools print the OCI document.
+    let config = output.pointer("/0/Config").or(output.get("config"));
+    let config = Config::deserialize(config.unwrap_or(&Value::Null))?;
+    Ok(Image { tool, config })
+}
+
+/// Runs a tool, and returns its standard output.
+async fn run(tool: &str, arguments: &[&str], timeout: Duration) -> Result<Vec<u8>, ToolError> {
+    let mut command = Command::new(tool);
+    command
+        .args(arguments)
+        .stdin(Stdio::null())
+        .kill_on_drop(true);
+    match tokio::time::timeout(timeout, command.output()).await {
+        Err(_) => Err(ToolError::Timeout(timeout)),
+        Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => Err(ToolError::Missing),
+        Ok(Err(error)) => Err(ToolError::Spawn(error)),
+        Ok(Ok(output)) if output.status.success() => Ok(output.stdout),
+        Ok(Ok(output)) => {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let last = errors.trim().lines().next_back().map(truncate::line);
+            Err(ToolError::Failed(
+                last.unwrap_or_else(|| output.status.to_string()),
+            ))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::qualify;
+
+    #[test]
+    fn qualifies_short_name_and_prefers_digest() {
+        for (reference, expected) in [
+            ("nginx:1.28", "docker.io/nginx:1.28"),
+            ("team/app:1@sha256:ab", "docker.io/team/app@sha256:ab"),
+            ("localhost/app", "localhost/app"),
+            ("host:5000/app@sha256:ab", "host:5000/app@sha256:ab"),
+            ("example.test/app:1", "example.test/app:1"),
+        ] {
+            assert_eq!(qualify(reference), expected);
+        }
+    }
+}
