@@ -109,14 +109,14 @@ cluster-domain: cluster.local
 # apply while kubesup runs.
 # env: web-env
 
-# Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600. The default mode is 0740 in
-# config/ and 0640 in files/. Paths are relative to either directory, and * matches any characters except a slash. The
-# last matching pattern takes precedence.
+# Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600. The default mode is 0644 in a Pod,
+# unless the package is an installed Habitat package. Paths are relative to config/ or files/, and * matches any
+# characters except a slash. The last matching pattern takes precedence.
 # file-modes: app.conf=0640,tls/*=0600
 
 # Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf. kubesup creates
 # the links before it starts the program. FILE is relative to config/, or is files/NAME for a service file. PATH must be
-# absolute, and its parent directory must exist.
+# absolute. kubesup creates missing directories.
 # link: app.conf=/etc/app/app.conf
 
 # Replace an existing file at the path of a link.

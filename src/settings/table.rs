@@ -124,7 +124,7 @@ macro_rules! table {
             FileModes ["file-modes" "PATH=MODE,…" Pod Unset("app.conf=0640,tls/*=0600")]
                 "Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600"
                 + "The default mode is 0644 in a Pod, unless the package is an installed Habitat package. \
-                 Paths are relative to either directory, \
+                 Paths are relative to config/ or files/, \
                  and * matches any characters except a slash. The last matching pattern takes precedence."
                 { file_modes: FileModes = parsed(FileModes::parse).unwrap_or_default() };
             Link ["link" "FILE=PATH,…" Pod Unset("app.conf=/etc/app/app.conf")]

@@ -75,7 +75,11 @@ fn list(directory: &Path, name: &str, found: &mut Vec<String>) {
 fn layout_has_documented_modes() {
     let mut service = service();
     assert_eq!(service.mode(""), 0o755);
-    for (name, mode) in MANAGED_DIRECTORIES.into_iter().chain(DATA_DIRECTORIES) {
+    for name in MANAGED_DIRECTORIES.into_iter().chain(DATA_DIRECTORIES) {
+        let mode = match name {
+            "hooks" | "logs" => 0o755,
+            _ => 0o750,
+        };
         assert_eq!(service.mode(name), mode, "{name}");
     }
     service
