@@ -13,11 +13,11 @@ const HELP: &str = "\
 The project has your files as templates, their values, sample hooks, and the manifests of a group
 with a canary. Deploy it with kubectl apply -k DIR. The command never overwrites a file.
 
-kubesup reads the image's entrypoint, command, user, ports and stop signal with docker, podman, skopeo
-or crane, and pulls the image if necessary. Arguments override them. With COMMAND, no tool is required.
+kubesup reads the image's entrypoint, command, user, ports and stop signal with docker, podman,
+skopeo or crane, and pulls the image if necessary. With COMMAND, it also works without these tools.
 
-kubesup renders each FILE to its relative path in /kubesup/svc/NAME/config/, and provides it at PATH.
-If a word of a command is FILE or PATH, or ends with = and that path, it then names the rendered file.
+kubesup renders each FILE to its relative path in /kubesup/svc/NAME/config/, and provides it at
+PATH. COMMAND, the checks and the reload can name the file as FILE or PATH, also after FLAG=.
 Kubernetes expands $(VARIABLE) in COMMAND.
 
 Examples:
