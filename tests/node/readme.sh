@@ -4,7 +4,9 @@
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"
+. "$here/stock/registry.sh"
 . "$here/readme/project.sh"
+. "$here/readme/udp.sh"
 . "$here/readme/leader.sh"
 . "$here/readme/guide.sh"
 
@@ -33,8 +35,9 @@ sys.exit(not has(json.load(sys.stdin)[0], json.loads(sys.argv[1])[0]))' "$(block
 }
 
 prepare_node
+serve_images "$NODE_NGINX" "$NODE_BUSYBOX" "$NODE_UNBOUND"
 tests=()
-[ $# -gt 0 ] || set -- example project tutorial project_guides leader worker environments helm_3 helm_4 gate
+[ $# -gt 0 ] || set -- example project tutorial udp project_guides leader worker environments helm_3 helm_4 gate
 for name; do
   "test_$name" &
   tests+=($!)

@@ -100,11 +100,12 @@ prepare_example() {
 prepare_readme() {
   prepare_example
   prepare_registry
-  readme_images="$example_images $images/kubesup-demo.tar"
   NODE_NGINX=$("$here/stock/image.sh" nginx)
   NODE_BUSYBOX=$("$here/stock/image.sh" busybox)
   NODE_UNBOUND=$("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound busybox)
   export NODE_NGINX NODE_BUSYBOX NODE_UNBOUND
+  # Also load the registry's images in advance. Unpacking one on a busy node delays every other pull.
+  readme_images="$example_images $images/kubesup-demo.tar $NODE_NGINX $NODE_BUSYBOX $NODE_UNBOUND"
 }
 # Builds Helm and the images for tests/node/compare/programs.
 prepare_comparison() {
@@ -115,6 +116,19 @@ prepare_comparison() {
   redis=$("$here/rootfs.sh" redis SIGTERM /usr/bin/redis-server redis-server)
   wait $!
   comparison_images="$example_images $haproxy $nats $redis $(cat "$images/prometheus")"
+}
+# Builds the images for tests/node/stock.sh. The name of a test starts with the name of its image.
+prepare_stock() { # [TEST...]
+  local name archive
+  if [[ $# = 0 || $* == *podman* ]]; then prepare_registry podman conmon; else prepare_registry; fi
+  [ $# -gt 0 ] || set -- nginx httpd haproxy redis mosquitto static
+  export NODE_STOCK=$images/stock
+  mkdir "$NODE_STOCK"
+  for name in "${@%%-*}"; do
+    archive=$("$here/stock/image.sh" "$name")
+    ln -sf "$archive" "$NODE_STOCK/$name.tar"
+  done
+  stock_images=$(echo "$NODE_STOCK"/*)
 }
 # Builds the images of the packages in tests/node/habitat.
 prepare_habitat() {
@@ -134,6 +148,13 @@ if [ $# -gt 1 ]; then
   elif [ "$1" -ef "$here/readme.sh" ]; then
     prepare_readme
     NODE_IMAGES=$readme_images
+  elif [ "$1" -ef "$here/stock.sh" ]; then
+    prepare_stock "${@:2}"
+    NODE_IMAGES="$images/kubesup.tar $stock_images"
+  elif [ "$1" -ef "$here/stock/with-habitat.sh" ]; then
+    prepare_habitat
+    prepare_stock "${@:2}"
+    NODE_IMAGES="$habitat_images $stock_images"
   fi
   "$here/node.sh" "$@"
   assert_no_leaks "$1"
@@ -170,6 +191,11 @@ echo "# the README and the guides"
 prepare_readme
 NODE_IMAGES=$readme_images "$here/node.sh" "$here/readme.sh"
 assert_no_leaks "the README and the guides"
+
+echo "# projects with the layouts of official images"
+prepare_stock
+NODE_IMAGES="$images/kubesup.tar $stock_images" "$here/node.sh" "$here/stock.sh"
+assert_no_leaks "the tests of the official layouts"
 
 echo "# edits to HAProxy and nginx under load"
 haproxy=$("$here/rootfs.sh" haproxy SIGTERM /usr/sbin/haproxy haproxy)

@@ -1,6 +1,6 @@
 """Queries a DNS server over TCP and UDP, each time from a new socket. Prints "ok ANSWER" or "failed CAUSE".
 
-Usage: dns.py ADDRESS NAME A|TXT [--repeat]
+Usage: dns.py ADDRESS NAME [--repeat]
 """
 
 import itertools
@@ -9,10 +9,10 @@ import struct
 import sys
 import time
 
-address, name, record_type = sys.argv[1:4]
+address, name = sys.argv[1:3]
 labels = b"".join(bytes([len(label)]) + label.encode() for label in [*name.split("."), ""])
 # The header requests no recursion, so the server never contacts another host.
-query = struct.pack("!6H", 1, 0, 1, 0, 0, 0) + labels + struct.pack("!2H", {"A": 1, "TXT": 16}[record_type], 1)
+query = struct.pack("!6H", 1, 0, 1, 0, 0, 0) + labels + struct.pack("!2H", 1, 1)
 
 
 # The kernel remembers the Pod of each UDP flow, and kube-proxy clears that only after the Pod has stopped serving. A
@@ -21,19 +21,17 @@ source_ports = itertools.cycle(range(10000, 30000) if "--repeat" in sys.argv els
 
 
 def ask(kind: socket.SocketKind) -> str:
-    """Returns the data of the only record in the response."""
+    """Returns the address in the only record in the response."""
     length = struct.pack("!H", len(query)) if kind == socket.SOCK_STREAM else b""
     with socket.socket(type=kind) as client:
         if kind == socket.SOCK_DGRAM:
-            # The clients of other Services use the same ports.
-            client.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             client.bind(("", next(source_ports)))
         client.settimeout(5)
         client.connect((address, 53))
         client.sendall(length + query)
         # The response repeats the query, and a record has 12 bytes before its data.
         data = client.recv(4096)[len(length) + len(query) + 12 :]
-    return socket.inet_ntoa(data) if record_type == "A" else data[1:].decode(errors="replace")
+    return socket.inet_ntoa(data)
 
 
 while True:

@@ -7,16 +7,16 @@ leader_name() { lease '{.spec.holderIdentity}' | cut -d / -f 1; }
 # Returns whether all Pods name the leader, and its Service selects only that Pod.
 routes_to_leader() {
   local address
-  address=$(leader_address) && all_answer leader.example A "$address" &&
-    [ "$(k get endpointslices --selector=kubernetes.io/service-name=dns-leader -o 'jsonpath={..addresses[*]}')" = "$address" ] &&
-    answers "$(instance=dns-leader service_address)" leader.example A "$address"
+  address=$(leader_address) && every_pod serves "Leader: $address" &&
+    [ "$(k get endpointslices --selector=kubernetes.io/service-name=web-leader -o 'jsonpath={..addresses[*]}')" = "$address" ] &&
+    serves "$(instance=web-leader service_address)" "Leader: $address"
 }
 
 # Discards the packets of each Pod's established connection to the API server. New connections work.
 drop_connections() {
   local address port server
   server=$(k config view --minify -o 'jsonpath={..server}')
-  for address in $(dns_pods '{.status.podIP}'); do
+  for address in $(project_pods '{.status.podIP}'); do
     port=$(ss -Htn state established dst "$address" sport = ":${server##*:}" | sed -E 's/.*:([0-9]+) *$/\1/')
     [ -n "$port" ] || fail "$address has no connection to the API server"
     for port in $port; do
@@ -26,12 +26,12 @@ drop_connections() {
   done
 }
 
-# Freezes the leader's program, and waits until another Pod is the leader and a condition holds.
+# Freezes the leader's process group, and waits until another Pod is the leader and a condition holds.
 assert_hung_leader_is_replaced() { # CONDITION
   local hung pid since
   hung=$(leader_name)
-  pid=$(k logs "$hung" | sed -n 's/.*main process started, PID \([0-9]*\).*/\1/p' | tail -n 1)
-  k exec "$hung" -- sh -c "kill -STOP $pid"
+  pid=$(main_pid "$hung")
+  k exec "$hung" -- sh -c "kill -STOP -$pid"
   since=$SECONDS
   await "another Pod replaces the hung leader" 45 "leader_name | grep . | grep -vx $hung && $1"
   pass "$suite: a hung leader is replaced after $((SECONDS - since)) s"
@@ -46,24 +46,24 @@ test_leader() {
   grep -qF "$(leader_name)" output || fail "the last command does not name the leader: $(cat output)"
 
   block $page yaml 2 | add_annotations
-  cp -r dns one-service
+  cp -r web one-service
   echo 'kubesup.dev/role: leader' | insert_after one-service/service.yaml '^  selector:' '    '
   expect 1 "kubesup check -k one-service" 'second Service'
-  block $page yaml 3 >>dns/service.yaml
+  block $page yaml 3 >>web/service.yaml
   kubectl config set-context --current --user=node >/dev/null
   run_commands $page 1
   await "the second Service routes to the leader" 90 routes_to_leader
-  pids=$(dns_pids)
+  pids=$(project_pids)
   run_lines "$(readme_lines '6,$')"
-  assert_address app.example 192.0.2.2
-  expect 0 "kubesup leader transfer --service dns"
+  assert_response Bonjour
+  expect 0 "kubesup leader transfer --service web"
   await "the second Service routes to the next leader" 90 routes_to_leader
-  [ "$(dns_pids)" = "$pids" ] || fail "the edit or the transfer restarted a program"
+  [ "$(project_pids)" = "$pids" ] || fail "the edit or the transfer restarted a program"
   pass "leader: a second Service follows the leader, and every Pod gets an edit"
 
   term=$(lease '{.spec.leaseTransitions}')
   (
-    instance=dns-leader send_requests
+    instance=web-leader send_requests
     drop_connections
     # Measure until the transport has replaced its dead connection, and the watches have restarted.
     sleep 40
@@ -72,10 +72,10 @@ test_leader() {
   [ "$(lease '{.spec.leaseTransitions}')" = "$term" ] || fail "dropped connections ended the term"
   pass "leader: dropped connections to the API server cause no gap. $(count_requests)"
 
-  assert_hung_leader_is_replaced 'answers "$(instance=dns-leader service_address)" leader.example A "$(leader_address)"'
+  assert_hung_leader_is_replaced 'serves "$(instance=web-leader service_address)" "Leader: $(leader_address)"'
   expect 0 "kubectl delete pod $(leader_name)"
   await "the group has recovered" 90 routes_to_leader
-  expect 0 "kubectl delete -k dns"
+  expect 0 "kubectl delete -k web"
 }
 
 # Prints the output of all workers in the order of time.
@@ -86,8 +86,8 @@ await_output() { await "the workers have printed: $1" 90 "[ \"\$(worker_output)\
 
 test_worker() {
   local instance=worker page=docs/how-to/run-a-singleton-worker.md
-  enter_project worker
-  run_lines "$(commands_of $page 1 | sed 's/--image busybox/--image unbound:node/')"
+  enter_project worker restricted
+  run_commands $page 1
   block $page yaml 1 | insert_after worker/deployment.yaml '^      annotations:' '        '
   block $page handlebars 1 >worker/config/run.sh
   block $page handlebars 2 >worker/hooks/health-check

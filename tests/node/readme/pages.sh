@@ -6,6 +6,7 @@
 
 interval=0.5
 success_timeout=180
+standard=restricted
 
 # Prints one of a page's code blocks in a language, without the indentation of its fence. The first block has number 1.
 block() { # PAGE LANGUAGE NUMBER
@@ -15,9 +16,8 @@ block() { # PAGE LANGUAGE NUMBER
     $1 == fence && ++seen == number { column = index($0, fence) }' "$root/$1"
 }
 # Prints one of a page's sh blocks with one command on each line, and without comments.
-# The node cannot pull images, so it uses Debian's Unbound.
 commands_of() { # PAGE NUMBER
-  block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//; s|alpinelinux/unbound|unbound:node|'
+  block "$1" sh "$2" | sed -E ':join; /\\$/ { N; s/ *\\\n */ /; b join }; s/  +#.*//'
 }
 run_commands() { # PAGE BLOCK...
   local number
@@ -30,7 +30,7 @@ run_lines() { # COMMANDS, one on each line
   for step in "${steps[@]}"; do expect 0 "$step"; done
 }
 
-# Changes to a new directory and a new namespace, which enforces the restricted Pod Security Standard. By default, the
+# Changes to a new directory and a new namespace, which enforces the Pod Security Standard in $standard. By default, the
 # user is only the administrator of that namespace.
 enter_namespace() { # NAMESPACE [USER]
   suite=$1
@@ -40,7 +40,7 @@ enter_namespace() { # NAMESPACE [USER]
   cp "$KUBECONFIG" kubeconfig
   export KUBECONFIG=$PWD/kubeconfig HELM_DATA_HOME=$PWD/helm HELM_CACHE_HOME=$PWD/helm HELM_CONFIG_HOME=$PWD/helm
   kubectl create namespace "$1"
-  kubectl label namespace "$1" pod-security.kubernetes.io/enforce=restricted
+  kubectl label namespace "$1" pod-security.kubernetes.io/enforce="$standard"
   kubectl create serviceaccount "$1" --namespace=default
   kubectl create rolebinding owner --namespace="$1" --clusterrole=admin --serviceaccount="default:$1"
   kubectl config set-credentials owner --token="$(kubectl create token "$1" --namespace=default)"
@@ -73,7 +73,7 @@ prepare_node() {
   export PATH=$NODE_WORK/bin:$PATH KUBECACHEDIR=$NODE_WORK/cache
   chmod 600 "$KUBECONFIG"
 
-  # The node cannot pull images, so Debian's nginx takes the name of the official image.
+  # The node cannot pull public images, so Debian's nginx takes the name of the official image.
   local image
   local -x CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true
   image=$(ctr --namespace k8s.io images list --quiet | grep '/nginx:node$')
