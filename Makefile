@@ -89,8 +89,9 @@ test-system: ## Run the tests that need root, a browser or Debian's programs
 	@{ tests/tools/programs.sh && tests/tools/browser.sh && tests/tools/monitoring/operator.sh; } >/dev/null
 	@tests/run.py $@
 
-test-node-short: node-programs ## Run the README, the guides and Habitat packages on a real node
-	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && $(node) tests/node/habitat.sh; $(call summary,$(rest_of_node))
+test-node-short: node-programs ## Run the README, the guides, two official image layouts and Habitat packages on a real node
+	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && \
+	  $(node) tests/node/stock/with-habitat.sh redis haproxy redis-offline; $(call summary,$(rest_of_node))
 
 compare-short: ## Run four scenarios of make compare
 	@$(require)
@@ -120,6 +121,9 @@ docs: ## Build the documentation site in target/book, and check its links
 test-node: export TEST_KUBERNETES ?= newest
 test-node: node-programs ## Run all tests on a real node, with the newest supported Kubernetes
 	@$(node); $(call summary,$(other_tiers))
+
+test-node-images: node-programs ## Run projects with the layouts of official images on a real node [SCENARIOS=redis]
+	@$(node) tests/node/stock.sh $(SCENARIOS); $(call summary,$(rest_of_node))
 
 test-node-rollout: node-programs ## Run ten rolling updates under load on a real node
 	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))

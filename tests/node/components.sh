@@ -122,6 +122,7 @@ imageGCHighThresholdPercent: 100
 imageGCLowThresholdPercent: 99
 evictionHard: {memory.available: 10Mi, nodefs.available: 0.1%, imagefs.available: 0.1%, nodefs.inodesFree: 0.1%}
 registryPullQPS: 0
+serializeImagePulls: false
 resolvConf: ""
 podLogsDir: $work/logs/pods
 CONFIG

@@ -1,0 +1,175 @@
+"""Runs an image as a project from `kubesup init`, or as a plain Deployment with a mounted ConfigMap."""
+
+import json
+import os
+import re
+from collections.abc import Callable
+from pathlib import Path
+from string import Template
+
+from base_trial import TIMEOUT, BaseTrial
+from layouts import Layout
+from load import Client, Load
+from node import ApiServer, Pod
+from project_trial import FIRST, GATE_TIMEOUT, Release
+
+HERE = Path(__file__).resolve().parent
+WORKLOAD = "deployment/web"
+REPLICAS = 3
+TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"
+
+
+class Deployment(BaseTrial):
+    """The steps that both ways share."""
+
+    def __init__(self, api: ApiServer, layout: Layout, directory: Path) -> None:
+        super().__init__(api, f"stock-{directory.name}", directory)
+        self.layout = layout
+        self.load: Load | None = None
+        self._project = directory / "web"
+        self._client = Client(layout.exchange.fast, layout.port)
+
+    def run(self, steps: Callable) -> None:
+        self._create_namespace(self.layout.pod_security)
+        try:
+            steps(self)
+        finally:
+            if self.load:
+                self.load.stop()
+            self._save_state("--container=main")
+            self._watch.close()
+            self._api.request("DELETE", f"/api/v1/namespaces/{self.namespace}")
+
+    def _template(self, release: Release) -> str:
+        return (HERE / "templates" / self.layout.file).read_text().replace("TEMPLATE", release.template)
+
+    def _apply(self) -> None:
+        self.kubectl("apply", "--validate=false", f"--kustomize={self._project}")
+
+    def pods(self) -> list[Pod]:
+        return [pod for pod in self._watch.pods() if not pod.is_deleted]
+
+    def ready_pods(self) -> list[Pod]:
+        return [pod for pod in self.pods() if pod.is_ready]
+
+    def start_load(self) -> None:
+        address = self.kubectl("get", "service/web", "--output=jsonpath={.spec.clusterIP}")
+        self.wait_until("the Service responds", lambda: self._client.request(address, timeout=2).edit)
+        self.load = Load(Client(self.layout.exchange.slow, self.layout.port), address, pods=list, log=self.log)
+        self.wait_until("a slow request has completed", lambda: self.load.responses)
+
+    def replace_pod(self) -> None:
+        pod = self.ready_pods()[0]
+        self.kubectl("delete", "pod", pod.name, "--wait=false")
+        self.wait_until(f"{pod.name} is deleted", lambda: self.current(pod).is_deleted)
+
+    def await_ready(self) -> None:
+        self.wait_until(f"{REPLICAS} Pods are ready", lambda: len(self.ready_pods()) == REPLICAS)
+
+    def await_terminations(self) -> None:
+        self.wait_until("no Pod is terminating", lambda: not any(pod.is_deleted for pod in self._watch.pods()))
+
+    def expect_serving(self, release: Release) -> None:
+        self.await_ready()
+        edit = f"t{release.template}v{release.value}"
+        for pod in self.ready_pods():
+            response = self._client.request(pod.address)
+            self.expect(response.edit == edit, f"{pod.name} responds with {edit}, not {response}")
+
+    def await_snapshots(self) -> None:
+        for pod in self.pods():
+            self.wait_until(f"{pod.name} has saved its data", pod.processes()[0].path(self.layout.snapshot).exists)
+
+    def await_worker(self) -> dict[str, str]:
+        """Returns the fields of /proc/PID/status for the oldest process that has the expected user."""
+
+        def find() -> dict[str, str] | None:
+            for process in self.pods()[0].processes(self.layout.process):
+                fields = dict(re.findall(r"(\w+):\t(.*)", Path(f"/proc/{process.pid}/status").read_text()))
+                if int(fields["Uid"].split()[1]) == self.layout.uid:
+                    return fields
+            return None
+
+        return self.wait_until(f"{self.layout.process} runs as user {self.layout.uid}", find)
+
+
+class Plain(Deployment):
+    def create(self) -> None:
+        layout = self.layout
+        manifest = Template((HERE / "plain.yaml").read_text())
+        text = manifest.substitute(vars(layout), file=layout.file, command=json.dumps(layout.command))
+        kustomization = {"resources": ["web.yaml"], "configMapGenerator": [{"name": "web", "files": [layout.file]}]}
+        self._project.mkdir()
+        (self._project / "web.yaml").write_text(text)
+        (self._project / "kustomization.yaml").write_text(json.dumps(kustomization))
+
+    def apply(self, release: Release) -> None:
+        text = re.sub(r"{{cfg\.(\w+)}}", lambda match: getattr(release, match[1]), self._template(release))
+        (self._project / self.layout.file).write_text(text)
+        self._apply()
+
+    def expect_success(self, release: Release) -> None:
+        self.kubectl("rollout", "status", WORKLOAD)
+        self.expect_serving(release)
+
+    def expect_failure(self, pattern: str) -> None:
+        """Ignores the pattern, because kubectl does not report the cause."""
+        self.wait_until("a new Pod fails", lambda: any(pod.restarts for pod in self.pods()))
+
+    def expect_privileges(self) -> None:
+        self.await_worker()
+
+
+class Project(Deployment):
+    def _kubesup(self, *arguments: str, status: int = 0, wrapper: tuple[str, ...] = ()) -> str:
+        command = ["env", f"--chdir={self._directory}", *wrapper, os.environ["NODE_KUBESUP"], *arguments]
+        actual, output, errors = self._execute(command, GATE_TIMEOUT)
+        self.log(output + errors)
+        self.expect(actual == status, f"kubesup {arguments[0]} exits with {status}, not {actual}: {output}{errors}")
+        return output + errors
+
+    def create(self, wrapper: tuple[str, ...] = (), path: str = "") -> str:
+        """Runs `kubesup init`, and returns its output. `wrapper` precedes the command."""
+        layout = self.layout
+        (self._directory / layout.file).write_text(self._template(FIRST))
+        flags = ["--image", layout.image, "--template", f"{layout.file}={path or layout.path}", *layout.flags]
+        command = ["--", *layout.command] if layout.command else []
+        output = self._kubesup("init", "web", *flags, *command, wrapper=wrapper)
+        for text in layout.warnings:
+            self.expect(re.search(f"warning:.*{text}", output), f'a warning mentions "{text}": {output}')
+        for warning in re.findall("warning:.*", output):
+            self.expect(any(text in warning for text in layout.warnings), f"init does not print {warning}")
+        (self._project / "default.toml").write_text(f'value = "{FIRST.value}"\nsetting = ""\n')
+        self._kubesup("check", "--strict", "-k", "web")
+        return output
+
+    def apply(self, release: Release) -> None:
+        (self._project / "config" / self.layout.file).write_text(self._template(release))
+        if release != FIRST:
+            (self._project / "values.toml").write_text(f'value = "{release.value}"\nsetting = "{release.setting}"\n')
+        self._apply()
+
+    def _wait(self, status: int) -> str:
+        return self._kubesup("rollout", "status", WORKLOAD, "--wait", "-n", self.namespace, status=status)
+
+    def expect_success(self, release: Release) -> None:
+        self._wait(status=0)
+        self.expect_serving(release)
+
+    def expect_failure(self, pattern: str) -> None:
+        output = self._wait(status=1)
+        self.expect(re.search(pattern, output), f'--wait mentions "{pattern}": {output}')
+
+    def expect_privileges(self) -> None:
+        """Expects the image's user. If the program has dropped privileges, it must not be able to read the token."""
+        worker = self.await_worker()
+        if not self.layout.starts_as_root:
+            return
+        kubectl = [os.environ["KUBECTL"], f"--namespace={self.namespace}"]
+        status, _, errors = self._execute([*kubectl, "exec", self.pods()[0].name, "--", "cat", TOKEN], TIMEOUT)
+        self.expect(status == 0, f"root can read the token: {errors}")
+        user = f"--userspec=+{self.layout.uid}:+{worker['Gid'].split()[1]}"
+        groups = f"--groups={','.join(worker['Groups'].split())}"
+        command = ["chroot", user, groups, f"/proc/{worker['Pid']}/root", "/bin/cat", TOKEN]
+        errors = self._execute(command, TIMEOUT)[2]
+        self.expect(f"{TOKEN}: Permission denied" in errors, f"the worker cannot read the token: {errors}")

@@ -1,0 +1,148 @@
+"""Runs the tests of tests/node/stock.sh concurrently. A test's name starts with the name of its image."""
+
+import os
+import shutil
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+
+from base_trial import Violation
+from compare import prepare_node, print_logs_in_ci
+from deployments import HERE, WORKLOAD, Plain, Project
+from layouts import LAYOUTS, Layout
+from node import ApiServer
+from project_trial import FIRST
+
+EDIT = replace(FIRST, value="2")
+TYPO = replace(EDIT, setting="mispelled on;")
+RELEASE = replace(EDIT, template="2")
+
+
+def deploy(trial: Plain | Project, **options: object) -> None:
+    trial.create(**options)
+    trial.apply(FIRST)
+    trial.expect_success(FIRST)
+    trial.expect_privileges()
+
+
+def lifecycle(trial: Plain | Project) -> None:
+    deploy(trial)
+    trial.start_load()
+    if trial.layout.snapshot:
+        trial.await_snapshots()
+        # Each request to Redis is a write.
+        trial.expect_serving(FIRST)
+    trial.apply(EDIT)
+    trial.expect_success(EDIT)
+
+    trial.apply(TYPO)
+    trial.expect_failure("mispelled")
+    trial.expect_serving(EDIT)
+    # The new Pod must start although the typo is still deployed.
+    trial.replace_pod()
+    trial.expect_serving(EDIT)
+    trial.apply(EDIT)
+    trial.expect_success(EDIT)
+
+    trial.apply(RELEASE)
+    trial.expect_success(RELEASE)
+    trial.kubectl("rollout", "undo", WORKLOAD)
+    trial.expect_success(EDIT)
+    trial.await_terminations()
+
+
+def deploy_offline(trial: Project) -> None:
+    deploy(trial, wrapper=("PATH=/nonexistent",))
+
+
+def link_to_directory(trial: Project) -> None:
+    trial.create(path="/usr/share")
+    trial.apply(FIRST)
+    trial.wait_until("a container has started", lambda: any(pod.container_id or pod.restarts for pod in trial.pods()))
+    started = time.monotonic()
+    trial.expect_failure("cannot link /usr/share: a directory already exists; .*link the individual files")
+    trial.expect(time.monotonic() - started < 90, "--wait fails within 90 s")
+
+
+def expect_facts(trial: Project, tool: str, output: str) -> None:
+    facts = output.partition("Created the project")[0]
+    for text in (f"Read the image haproxy with {tool}:", "docker-entrypoint.sh", trial.layout.path, "USR1"):
+        trial.expect(text in facts, f'init prints "{text}": {output}')
+
+
+def read_with_skopeo(trial: Project) -> None:
+    expect_facts(trial, "skopeo", trial.create())
+
+
+def read_with_podman(trial: Project) -> None:
+    wrapper = ("unshare", "--mount", "--net", f"{HERE}/podman.sh", f"{os.environ['NODE_STOCK']}/haproxy.tar")
+    expect_facts(trial, "podman", trial.create(wrapper))
+
+
+TESTS: dict[str, tuple[Layout, Callable]] = {
+    **{name: (layout, lifecycle) for name, layout in LAYOUTS.items()},
+    "redis-offline": (
+        replace(LAYOUTS["redis"], flags=("--port=6379",), warnings=("cannot read image", "instead of")),
+        deploy_offline,
+    ),
+    "nginx-include": (replace(LAYOUTS["nginx"], path="/etc/nginx/nginx.conf"), deploy),
+    "nginx-bad-link": (LAYOUTS["nginx"], link_to_directory),
+    "haproxy-skopeo": (LAYOUTS["haproxy"], read_with_skopeo),
+    "haproxy-podman": (LAYOUTS["haproxy"], read_with_podman),
+}
+
+
+def compare_requests(project: Project, plain: Plain) -> str:
+    """Returns a summary of the failed requests."""
+    responses, control = project.load.responses, plain.load.responses
+    failed, allowed = (sum(not response.edit for response in way) for way in (responses, control))
+    summary = f"{failed} of {len(responses)} requests failed, and {allowed} of {len(control)} in the plain Deployment"
+    project.expect(failed <= allowed, f"the project fails no more requests, but {summary}")
+    # The control fails some connections to deleted Pods, which must not excuse these errors.
+    errors = [response.error for response in responses if response.is_rejection]
+    project.expect(not errors, f"the program completes each request, but {len(errors)} failed: {set(errors)}")
+    return summary
+
+
+def run_test(api: ApiServer, name: str) -> bool:
+    """Returns whether the test passed. Keeps the logs of a failed test."""
+    started = time.monotonic()
+    layout, steps = TESTS[name]
+    directory = Path(tempfile.mkdtemp(prefix="kubesup-stock-"))
+    trials = [Project(api, layout, directory / name)]
+    if steps is lifecycle:
+        trials.append(Plain(api, replace(layout, pod_security="baseline"), directory / f"{name}-plain"))
+    try:
+        with ThreadPoolExecutor() as executor:
+            list(executor.map(lambda trial: trial.run(steps), trials))
+        summary = f": {compare_requests(*trials)}" if steps is lifecycle else ""
+    except Exception as error:
+        for logs in directory.iterdir():
+            print_logs_in_ci(logs)
+        reason = error if isinstance(error, Violation) else traceback.format_exc()
+        print(f"FAILED: {name}: {reason}\n  The timelines and the logs are in {directory}", flush=True)
+        return False
+    print(f"ok - {name}{summary} (at {time.monotonic() - started:.0f} s)", flush=True)
+    shutil.rmtree(directory)
+    return True
+
+
+def main() -> int:
+    names = sys.argv[1:] or list(TESTS)
+    for name in names:
+        if name not in TESTS:
+            sys.exit(f"unknown test {name}; choose from: {', '.join(TESTS)}")
+    prepare_node()
+    api = ApiServer()
+    with ThreadPoolExecutor(max_workers=len(names)) as executor:
+        results = list(executor.map(lambda name: run_test(api, name), names))
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
