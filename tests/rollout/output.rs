@@ -327,6 +327,33 @@ fn link_error_fails_first_deployment_and_release() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn first_deployment_shows_output_while_program_crashes() {
+    let mut group = Group::empty();
+    group
+        .package
+        .write("hooks/run", "#!/bin/sh\necho no database >&2\nexit 7\n");
+    group.annotations["kubesup.dev/service-min-backoff-period"] = json!("30s");
+    group.deploy(2);
+    (0..2).for_each(|number| group.create_pod(number));
+    group.report_updated(2);
+    let server = group.forwarding_server();
+    let arguments = [
+        "rollout",
+        "status",
+        "deployment/demo",
+        "--wait",
+        "--timeout=15s",
+    ];
+    wait_until(
+        "the command prints the output",
+        || group.run_with(&server.kubeconfig(), &arguments).stdout,
+        // The reason can quote the program too, but not after the container has exited.
+        |progress| progress.contains("\n  no database"),
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn crash_loop_fails_release_without_port_forwarding() {
     let group = release("hooks/run", "#!/bin/sh\nexit 7\n");
     let kubeconfig = group.namespace.server.kubeconfig(User::Kubesup);

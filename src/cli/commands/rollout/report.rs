@@ -10,7 +10,7 @@ use kubesup_rollout::{
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
-use super::unready::UnreadyPod;
+use super::unready::{Blocked, UnreadyPod};
 use crate::display::table::{ColorMode, plain, table};
 
 /// A group's rollout, compared with the live ConfigMaps and the workload.
@@ -86,7 +86,7 @@ impl Report {
         let warnings = warnings.map(|warning| format!("warning: {warning}"));
         let unready = self.details.unready.as_ref();
         // Otherwise, the failure message has the output.
-        let output = unready.filter(|pod| pod.blocks.is_none());
+        let output = unready.filter(|pod| matches!(pod.blocks, None | Some(Blocked::Start)));
         warnings
             .chain(unready.map(UnreadyPod::line))
             .chain(output.into_iter().flat_map(UnreadyPod::output))
