@@ -465,6 +465,7 @@ fn invalid_input_names_fix_and_writes_nothing() {
             64,
             "name the path in the command",
         ),
+        ("web --template a.conf:/etc/a", 64, "FILE=PATH"),
         ("web --template binary", 64, "kubesup.dev/files"),
         ("web --template large", 64, "in the image"),
         ("web --template endless", 64, "in the image"),

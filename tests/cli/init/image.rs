@@ -152,7 +152,7 @@ fn other_user_gets_replaced_path_in_every_command() {
     let flags = "--check 'app -t \"/etc/app/app.conf\"' --reconfigure 'exec:reload -c=app.conf' \
                  --reconfigure-confirm 'output:done: #1' --health-check 'exec:ping app.conf \"a b\"'";
     let project = Project::new(&image("app"), &format!("{TEMPLATE} {flags}"));
-    project.assert_warnings(&["relative include, make that path start with /etc/app"]);
+    project.assert_warnings(&["but not the image's files in /etc/app"]);
     assert_eq!(
         project.container()["args"][2],
         format!("--config={RENDERED}")
@@ -189,6 +189,27 @@ fn file_stays_next_to_template_that_it_may_include() {
     let links = "config/app.conf=/etc/app/app.conf, config/files/extra.conf=/etc/app/extra.conf";
     assert_eq!(project.setting("link"), Some(links));
     assert!(project.has_mount("/etc/app"));
+}
+
+#[test]
+fn no_volume_hides_files_of_program() {
+    for (command, working_directory, is_hidden) in [
+        ("/etc/app/bin/app", "", false),
+        ("node server.js", "/etc/app", false),
+        ("java -jar /etc/app/app.jar", "/", false),
+        ("app --directory /etc/app/", "/", true),
+    ] {
+        let command: Vec<_> = command.split(' ').collect();
+        let image = json!({"User": "1000", "Cmd": command, "WorkingDir": working_directory});
+        let project = Project::new(&image, TEMPLATE);
+        assert_eq!(project.has_mount("/etc/app"), is_hidden, "{image}");
+        assert!(project.setting("link").is_some(), "{image}");
+        project.assert_warnings(&[if is_hidden {
+            "hides"
+        } else {
+            "can write to /etc/app"
+        }]);
+    }
 }
 
 #[test]
@@ -249,10 +270,6 @@ fn unusable_image_writes_nothing() {
         (
             json!({"Cmd": ["app"], "StopSignal": "SIGNOPE"}),
             "stop-signal",
-        ),
-        (
-            json!({"Cmd": ["/etc/app/bin/app"], "User": "app"}),
-            "would hide the program",
         ),
     ] {
         let dir = with_image(&image);

@@ -82,7 +82,8 @@ class ProjectTrial(Trial):
             flags += [f"--health-check=http://pod-ip:{PORT}/"] if http else []
             init = [os.environ["NODE_KUBESUP"], "init", "app", *flags, "--", *command, "nginx.conf"]
             # The image is only on the node, so init must find no tool that would query a registry.
-            status, _, errors = self._execute(["env", f"--chdir={self._directory}", "PATH=/nonexistent", *init], TIMEOUT)
+            env = ["env", f"--chdir={self._directory}", "PATH=/nonexistent"]
+            status, _, errors = self._execute([*env, *init], TIMEOUT)
             self.expect(status == 0, f"kubesup init succeeds: {errors}")
             (self._project / "default.toml").write_text(f'value = "{FIRST.value}"\n')
         else:

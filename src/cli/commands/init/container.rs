@@ -36,6 +36,8 @@ impl User {
 pub(super) struct Container {
     /// The program and its arguments, escaped for the kubelet.
     pub(super) command: Vec<String>,
+    /// The image's working directory, if it declares one.
+    pub(super) working_directory: Option<String>,
     pub(super) user: User,
     pub(super) ports: Vec<Port>,
     pub(super) stop_signal: Option<String>,
@@ -70,6 +72,7 @@ impl Container {
         let stop_signal = arguments.stop_signal.as_deref().or(image.stop_signal());
         Container {
             command: command(&arguments.command, image, warnings),
+            working_directory: image.working_dir.clone(),
             user,
             ports: ports(&arguments.ports, image, warnings),
             stop_signal: stop_signal.map(|name| name.trim_start_matches("SIG").to_owned()),

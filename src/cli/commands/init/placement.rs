@@ -9,22 +9,14 @@ use super::container::{Container, User};
 use super::templates::{Template, relative_path};
 use super::{Warning, shell_line};
 
-/// The directories without which most images cannot run.
-const SYSTEM_DIRECTORIES: [&str; 7] = [
-    "/",
-    "/bin",
-    "/etc",
-    "/lib",
-    "/usr",
-    "/usr/bin",
-    "/usr/local/bin",
-];
+/// The directories that an image needs, and to which only root can write.
+const SYSTEM_DIRECTORIES: [&str; 5] = ["/", "/bin", "/etc", "/lib", "/usr"];
 
-/// A link needs a volume that would break the image.
+/// A user other than root needs a link in one of the [`SYSTEM_DIRECTORIES`].
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot link {0}: without root, the link needs an emptyDir at {directory}, which would hide the program or system \
-     files; name the path in the command after --, or pass --user 0 if the image can start as root",
+    "cannot link {0}: without root, the link needs an emptyDir at {directory}, which would hide \
+     system files; name the path in the command after --, or pass --user 0 if the image can start as root",
     directory = parent(.0)
 )]
 pub(super) struct PlacementError(String);
@@ -74,8 +66,8 @@ impl<'a> Placement<'a> {
             if container.user != User::Root {
                 let directory = parent(destination);
                 let is_inside = |path: &str| Path::new(path).starts_with(directory);
-                let can_hide = !SYSTEM_DIRECTORIES.contains(&directory)
-                    && !command.first().is_some_and(|program| is_inside(program));
+                let is_system = SYSTEM_DIRECTORIES.contains(&directory);
+                let can_hide = !is_system && !program_paths(container, templates).any(is_inside);
                 // A file must stay in its directory to include another template by a relative path.
                 let must_stay = can_hide && included.iter().any(|path| is_inside(path));
                 if is_named(template) && !must_stay {
@@ -86,10 +78,12 @@ impl<'a> Placement<'a> {
                     placement.paths.push((template, rendered));
                     continue;
                 }
-                if !can_hide {
+                if is_system {
                     return Err(PlacementError(destination.clone()));
                 }
-                if placement.mounts.insert(directory) {
+                if !can_hide {
+                    warnings.push(Warning::NeedsWriteAccess(destination.clone()));
+                } else if placement.mounts.insert(directory) {
                     warnings.push(Warning::HiddenDirectory(directory.to_owned()));
                 }
             }
@@ -134,6 +128,21 @@ impl<'a> Placement<'a> {
         })?;
         Some(path)
     }
+}
+
+/// Returns the paths at which the program can have its own files: the working directory, and each word of the command
+/// that does not lead to a template.
+fn program_paths<'a>(
+    container: &'a Container,
+    templates: &[Template],
+) -> impl Iterator<Item = &'a str> {
+    let words = container.command.iter().filter(|word| {
+        let mut destinations = templates.iter().flat_map(|template| &template.destination);
+        !destinations.any(|path| Path::new(path).starts_with(word))
+    });
+    words
+        .chain(&container.working_directory)
+        .map(String::as_str)
 }
 
 /// Returns the text before the path, if a word of a command is the template's `FILE` or `PATH` with an optional `FLAG=`.

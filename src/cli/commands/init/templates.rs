@@ -58,7 +58,9 @@ impl Template {
 /// The reason why a file cannot be a template.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TemplateError {
-    #[error("{0}; pass the path of a readable file")]
+    #[error(
+        "{0}; pass the path of a readable file, and repeat --template for each file of a directory"
+    )]
     Read(#[from] std::io::Error),
     #[error(
         "it is outside the working directory, so config/ cannot preserve its path; run kubesup init in a directory \
@@ -67,7 +69,7 @@ pub(super) enum TemplateError {
     Outside,
     #[error(
         "expected names of letters, digits, '-', '_' and '.' that are not those of temporary files; rename the file or \
-         its directory"
+         its directory, or write FILE=PATH to add a path"
     )]
     Name,
     #[error("it is given twice; pass each file once")]

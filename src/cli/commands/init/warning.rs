@@ -8,8 +8,8 @@ use super::shell_line;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Warning {
     #[error(
-        "{0}, so its stop signal and its user are unknown; pass --stop-signal if it has a STOPSIGNAL, and --user 0 if it \
-         starts as root"
+        "{0}, so its stop signal, ports and user are unknown; pass --stop-signal and --port if it declares them, and \
+         --user 0 if it starts as root"
     )]
     UnreadableImage(ReadError),
     #[error(
@@ -35,12 +35,12 @@ pub(super) enum Warning {
     #[error(
         "the program may not read {file}: neither the command nor a template names {rendered}; pass --template \
          {file}=PATH if the program reads a fixed path, or use {{{{pkg.svc_config_path}}}} in the template that includes \
-         it, unless the include is relative to that template"
+         it, unless the include is relative and that template has no link"
     )]
     UnusedTemplate { file: String, rendered: String },
     #[error(
-        "the command reads {rendered} instead of {path}, because a link there may need root; if the file has a relative \
-         include, make that path start with {}",
+        "the command reads {rendered} instead of {path}, because a link there may need root; a relative include then finds \
+         your other templates, but not the image's files in {}",
         parent(.path)
     )]
     ReplacedPath { path: String, rendered: String },
@@ -49,6 +49,12 @@ pub(super) enum Warning {
          each of them that the program needs"
     )]
     HiddenDirectory(String),
+    #[error(
+        "kubesup can link {0} only if the container's user can write to {directory}, where an emptyDir could hide the \
+         program's files; otherwise, name the path in the command after --, or pass --user 0",
+        directory = parent(.0)
+    )]
+    NeedsWriteAccess(String),
     #[error(
         "the check may not test your edits, because only the command names {0}; add that path to --check"
     )]

@@ -41,7 +41,8 @@ spec:
 
 {{/if}}
 {{#if check}}
-        # Test each edit before the program loads it.
+        # Test each edit of a value before the program loads it. A new Pod only logs a failure. To stall a release too,
+        # use hooks/check instead.
         kubesup.dev/check: {{check}}
 {{else}}
         # To test an edit before the program loads it, set a command, or use hooks/check:

@@ -35,6 +35,9 @@ configMapGenerator:
       # - hooks/health-check
       # - hooks/reconfigure
   # The templates, which kubesup renders to /kubesup/svc/{{name}}/config/.
+{{#if links}}
+  # If the program reads a new template at a fixed path, also add it to kubesup.dev/link in deployment.yaml.
+{{/if}}
 {{#each directories}}
   - name: {{@root.name}}-{{volume}}
     options: {immutable: true}
