@@ -24,9 +24,11 @@ Examples:
   # Replace a file of the image
   kubesup init web --image nginx --template default.conf=/etc/nginx/conf.d/default.conf
 
-  # Run your own command, and test each edit with a request
-  kubesup init web --image my-app:1.0 --port 80 --health-check http://pod-ip:80/healthz \\
-    --template app.conf -- app -c app.conf";
+  # Run your own command, which names the file
+  kubesup init web --image my-app:1.0 --port 8080 --template app.conf -- app -c app.conf
+
+  # Test each edit with a request
+  kubesup init web --image my-app:1.0 --health-check http://pod-ip:80/healthz";
 
 /// The port of kubesup's HTTP API in the project.
 const SUPERVISOR_PORT: u16 = 9631;
