@@ -333,6 +333,7 @@ impl World {
         pod.template.image.accepts(edit)
             && !self.obsolete.contains(&edit)
             && program.started_with != Edit::WrongPort
+            && !program.content.leads_with(Edit::HangsLeader)
             && !(pod.is_faulty() || is_harmed || self.has_outage || has_bad_secret)
     }
 

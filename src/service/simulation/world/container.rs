@@ -420,7 +420,10 @@ impl World {
     pub(super) fn finish_startup(&mut self, index: usize) {
         let program = self.container(index).program.as_mut().unwrap();
         program.up_at = None;
-        if program.content.edit.prevents_start() || self.pods[index].is_crashing {
+        if program.content.edit.prevents_start()
+            || program.content.leads_with(Edit::CrashesLeader)
+            || self.pods[index].is_crashing
+        {
             self.end_program(index, 1);
             self.run_service(index);
         }
@@ -447,6 +450,11 @@ impl World {
     pub(super) fn reload(&mut self, index: usize) {
         let (now, container) = (self.now, self.container(index));
         let (content, mut program) = (container.disk.unwrap(), container.program.unwrap());
+        if content.leads_with(Edit::CrashesLeader) {
+            self.check_load(index, content);
+            self.end_program(index, 1);
+            return self.run_service(index);
+        }
         let is_refused = matches!(content.edit, Edit::Typo | Edit::StartOnly)
             && program.started_with != content.edit;
         program.reloads_at = None;

@@ -115,6 +115,7 @@ impl World {
                 && pod.status == Status::Active
                 && pod.program().is_some_and(|it| !it.is_leaving)
                 && self.reaches_lease(index)
+                && !pod.loaded().is_some_and(Edit::harms_only_leader)
                 && !self.lacks_data(pod);
             let pod = &mut self.pods[index];
             if is_intact && let Some(term) = term {

@@ -23,7 +23,7 @@ pub enum Guarantee {
     OneCanary,
     /// No working member applies an edit during the workload's update.
     NoEditDuringUpdate,
-    /// A bad edit never becomes stable, nor does an edit that prevents startup and lacks evidence.
+    /// A bad edit never becomes stable, nor does an edit that prevents startup and lacks evidence, or harms the leader.
     StableWorks,
     /// A container that has long run the group's revision never loads a forged revision.
     NoForgery,
@@ -320,7 +320,8 @@ impl World {
         }
         if previous.stable != group.stable {
             let edit = Edit::of(group.stable);
-            let works = !edit.is_bad() && !edit.prevents_start();
+            let prevents_leader = self.setup.has_leader && edit.harms_only_leader();
+            let works = !edit.is_bad() && !edit.prevents_start() && !prevents_leader;
             self.require(
                 Guarantee::StableWorks,
                 None,

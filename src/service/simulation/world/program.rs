@@ -16,6 +16,13 @@ pub struct Content {
     pub role: Role,
 }
 
+impl Content {
+    /// Returns whether these are the leader's files with this edit.
+    pub fn leads_with(self, edit: Edit) -> bool {
+        self.edit == edit && matches!(self.role, Role::Leader(_))
+    }
+}
+
 /// The role in the files, with the leader's term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
@@ -85,6 +92,10 @@ pub enum Edit {
     ReloadOnly,
     /// A running program reloads it and works, but a program that starts with it is unhealthy until it restarts.
     WrongPort,
+    /// A promoted program makes no progress, and fails its health check. Followers work, and the check passes it.
+    HangsLeader,
+    /// A program exits when it loads the leader's files. Followers work, and the check passes it.
+    CrashesLeader,
     /// The check rejects it.
     Rejected,
     /// A start exits, a confirming reload fails, and a signal has no effect.
@@ -106,6 +117,8 @@ static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::ne
         SlowlyHarmful,
         ReloadOnly,
         WrongPort,
+        HangsLeader,
+        CrashesLeader,
         Rejected,
         Typo,
         Unhealthy,
@@ -152,6 +165,11 @@ impl Edit {
     /// Returns whether a program that starts with the edit exits.
     pub fn prevents_start(self) -> bool {
         matches!(self, Edit::Typo | Edit::Rejected | Edit::ReloadOnly)
+    }
+
+    /// Returns whether only a promoted program fails with the edit.
+    pub fn harms_only_leader(self) -> bool {
+        matches!(self, Edit::HangsLeader | Edit::CrashesLeader)
     }
 
     /// Returns whether no program passes the stability window with the edit.
