@@ -37,6 +37,8 @@ spec:
           env:
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: REDIS_DATA
+              value: /data
             # Without this Secret, Redis needs no password. To change the Secret, follow the README.
             - name: REDIS_PASSWORDS
               valueFrom: {secretKeyRef: {name: redis-passwords, key: passwords, optional: true}}
@@ -60,7 +62,13 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - name: data
+              mountPath: /data
+            - name: kubesup
               mountPath: /kubesup
+      volumes:
+        # Keep the rendered files off the data volume. If kubesup cannot write them, a demotion must kill Redis.
+        - name: kubesup
+          emptyDir: {medium: Memory}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

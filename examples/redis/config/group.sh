@@ -1,6 +1,6 @@
 # Shared variables and functions for the hooks. When the leader or the members change, kubesup re-renders this file and
 # runs hooks/reconfigure.
-data={{pkg.svc_data_path}}
+data=${REDIS_DATA:-"{{pkg.svc_data_path}}"}
 is_leader={{#if svc.me.leader}}yes{{else}}no{{/if}}
 term={{kube.leader.term}}
 replicas={{default 3 kube.replicas}}
@@ -49,16 +49,18 @@ position_of() { # host port
   [ -z "$offset" ] || position "${data_term:-0}" "$offset"
 }
 
-# Prints the position of each other member that responds, one on each line, or -1 if the member rejects the password.
-# Queries the members in parallel.
-peer_positions() {
+# Calls a function with the host and port of each other member, in parallel. Prints -1 for each call that fails.
+each_peer() { # function
   echo "$peers" | {
     while read -r pod host port; do
-      [ -z "$pod" ] || position_of "$host" "$port" || echo -1 &
+      [ -z "$pod" ] || "$1" "$host" "$port" || echo -1 &
     done
     wait
   }
 }
+
+# Prints the position of each other member that responds, one on each line, or -1 if the member rejects the password.
+peer_positions() { each_peer position_of; }
 
 # Reads positions, and prints how many members have reached the given position.
 count_at() { # position

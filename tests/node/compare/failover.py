@@ -21,8 +21,8 @@ from pathlib import Path
 
 from base_trial import Violation
 from compare import print_logs_in_ci, print_markdown
-from failover_scenarios import CLUSTER_FAULTS, PASSWORD_CHANGES, POD_FAULTS, PROCEDURES, run
-from failover_trial import HERE, ClusterTrial, KubesupTrial, PasswordTrial, RedisTrial, SentinelTrial
+from failover_scenarios import CLUSTER_FAULTS, POD_FAULTS, PROCEDURES, SPECIAL_TRIALS, run
+from failover_trial import HERE, ClusterTrial, KubesupTrial, RedisTrial, SentinelTrial
 from load import SOURCE_NETWORK
 from node import ApiServer
 from probe_scenarios import PROBE_SCENARIOS, OwnImageTrial, PlainTrial, WebTrial
@@ -122,7 +122,7 @@ def main() -> int:
             if name in POD_FAULTS:
                 futures += [groups.submit(run_trial, kind, api, name, logs) for kind in (KubesupTrial, SentinelTrial)]
             elif name in PROCEDURES:
-                kind = PasswordTrial if name in PASSWORD_CHANGES else KubesupTrial
+                kind = SPECIAL_TRIALS.get(name, KubesupTrial)
                 futures.append(groups.submit(run_trial, kind, api, name, logs))
             elif name in PROBE_SCENARIOS:
                 futures += [servers.submit(run_trial, kind, api, name, logs) for kind in (OwnImageTrial, PlainTrial)]

@@ -8,9 +8,10 @@ import time
 from collections.abc import Callable, Iterator
 from http.client import HTTPConnection
 
-from failover_trial import HERE, MEMBERS, KubesupTrial, PasswordTrial, RedisTrial, SentinelTrial
+import redis
+from failover_trial import HERE, MEMBERS, KubesupTrial, PasswordTrial, RedisTrial, SentinelTrial, SmallVolumeTrial
 from node import Pod
-from redis_clients import NEW_PASSWORD, OLD_PASSWORD, PASSWORDS, Writer, call, overlap
+from redis_clients import KEY, NEW_PASSWORD, OLD_PASSWORD, PASSWORDS, Writer, call, overlap
 
 # The seconds within which writes must resume with kubesup.
 MAX_OUTAGE = 45
@@ -258,6 +259,94 @@ def naive_password_change(trial: PasswordTrial) -> None:
     check_passwords(trial, OLD_PASSWORD)
 
 
+@contextlib.contextmanager
+def keeping_data(trial: KubesupTrial) -> Iterator[None]:
+    """Requires that the group recovers with the same Redis processes, and with every acknowledged write."""
+
+    def servers() -> dict:
+        return {pod.name: pod.main_process("redis-server") for pod in trial.pods()}
+
+    trial.is_graceful = True
+    before = servers()
+    yield
+    trial.wait_for_recovery()
+    trial.check(servers() == before, "no Redis restarts")
+
+
+@contextlib.contextmanager
+def keeping_leader(trial: KubesupTrial) -> Iterator[None]:
+    """Requires that the term does not change, and that the leader's Service serves every read."""
+
+    def term() -> str:
+        return trial.kubectl("get", "lease/kubesup.redis.default", "--output=jsonpath={.spec.leaseTransitions}")
+
+    before, address = term(), trial.service_address("redis-leader")
+    reader = Writer("reader", lambda _: call(address, "SCARD", KEY), trial.log)
+    try:
+        trial.wait_until("reads succeed", reader.works)
+        since = time.monotonic()
+        yield
+    finally:
+        reader.stop()
+        trial.check(term() == before, "the leader does not change")
+    trial.check(not reader.failures(since), f"no read fails, but {reader.failures(since)} did")
+
+
+def fail_snapshots(trial: KubesupTrial, *pods: Pod) -> None:
+    """Makes Redis detect its full volume without waiting for the next periodic snapshot."""
+    for pod in pods:
+        # A snapshot can already be in progress.
+        with contextlib.suppress(redis.ResponseError):
+            call(pod.address, "BGSAVE")
+        trial.wait_until(f"{pod.name} cannot save", lambda: "bgsave_status:err" in call(pod.address, "INFO"))
+
+
+def full_volumes(trial: SmallVolumeTrial) -> None:
+    """The leader detects its full volume long before the replicas do. Then the space returns."""
+    with keeping_leader(trial), keeping_data(trial), trial.full(*MEMBERS):
+        fail_snapshots(trial, trial.leader())
+        trial.observe(FAULT_SECONDS)
+        trial.check(not trial.writable(), "the leader rejects writes")
+        terms = [next(volume.rglob("term")).read_text().strip() for volume in trial.volumes.values()]
+        trial.check(all(terms), "each volume keeps its term")
+
+
+def full_volumes_edit(trial: SmallVolumeTrial) -> None:
+    trial.kubesup("rollout", "status", "--wait")
+    with keeping_leader(trial), trial.full(*MEMBERS), keeping_data(trial):
+        fail_snapshots(trial, trial.leader(), *trial.pods())
+        trial.observe(10)
+        trial.run_readme("kubectl patch configmap redis-config")
+        trial.kubesup("rollout", "status", "--wait")
+
+
+def full_volumes_transfer(trial: SmallVolumeTrial) -> None:
+    """A demotion and a promotion need no space. The replicas cannot connect to the new leader until the edit."""
+    trial.kubesup("rollout", "status", "--wait")
+    leader = trial.leader()
+    with trial.full(*MEMBERS), keeping_data(trial):
+        fail_snapshots(trial, leader, *trial.pods())
+        trial.kubesup("leader", "transfer")
+        others = {(name, "leader") for name in MEMBERS if name != leader.name}
+        trial.wait_until("another member leads", lambda: others & trial.roles.copy())
+        with keeping_leader(trial):
+            trial.observe(MAX_OUTAGE)
+        trial.run_readme("kubectl patch configmap redis-config")
+
+
+def full_leader_volume(trial: SmallVolumeTrial) -> None:
+    """Keys keep expiring, so the replicas always have unsaved changes."""
+    leader = trial.leader()
+    call(leader.address, "EVAL", "for i = 1, 300 do redis.call('SETEX', 'expiring' .. i, i, '') end", 0)
+    with trial.full(leader.name), keeping_data(trial):
+        fail_snapshots(trial, leader)
+        trial.wait_until("another member leads", lambda: set(trial.writable()) - {leader.name})
+        trial.wait_for_recovery()
+        second = trial.leader()
+        trial.kubesup("leader", "transfer")
+        trial.wait_until("the third member leads", lambda: set(trial.writable()) - {leader.name, second.name})
+
+
 # Faults of the cluster. Each function runs alone, with the leaders of both systems on the same node.
 
 
@@ -315,5 +404,9 @@ POD_FAULTS = by_name(
     hang, api_partition, peer_partition, lost_volume, edit_during_failover, rolling_update, crash, replace_replica
 )
 PASSWORD_CHANGES = by_name(password_change, naive_password_change)
-PROCEDURES = by_name(slow_sync_edit, slow_sync_restart, first_password, unsynced_replicas) | PASSWORD_CHANGES
+FULL_VOLUMES = by_name(full_volumes, full_volumes_edit, full_volumes_transfer, full_leader_volume)
+PROCEDURES = (
+    by_name(slow_sync_edit, slow_sync_restart, first_password, unsynced_replicas) | PASSWORD_CHANGES | FULL_VOLUMES
+)
+SPECIAL_TRIALS = dict.fromkeys(PASSWORD_CHANGES, PasswordTrial) | dict.fromkeys(FULL_VOLUMES, SmallVolumeTrial)
 CLUSTER_FAULTS = by_name(drain, power_loss, node_partition, api_outage)

@@ -8,6 +8,7 @@ import shlex
 import shutil
 import subprocess
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import redis
@@ -96,7 +97,7 @@ class RedisTrial(ClusterTrial):
     def install(self, first_node: str = NODES[0]) -> None:
         """Starts the group with redis-0 on a given node, and waits until every client works."""
         for member, node in zip(MEMBERS, sorted(NODES, key=lambda node: node != first_node), strict=True):
-            self.erase_volume(member)
+            self._create_volume(member, node)
             on_node = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
             spec = {
                 "accessModes": ["ReadWriteOnce"],
@@ -124,9 +125,11 @@ class RedisTrial(ClusterTrial):
         self.roles = {(pod.name, pod.role) for pod in self.pods()}
         self.since = time.monotonic()
 
+    def _create_volume(self, member: str, node: str) -> None:
+        (self.files / member).mkdir()
+
     def erase_volume(self, member: str) -> None:
-        if (self.files / member).exists():
-            shutil.rmtree(self.files / member)
+        shutil.rmtree(self.files / member)
         (self.files / member).mkdir()
 
     def pod(self, name: str) -> Pod | None:
@@ -241,6 +244,42 @@ class PasswordTrial(KubesupTrial):
     def _deploy(self) -> None:
         self.run_readme('store_passwords "$new"', new=OLD_PASSWORD)
         super()._deploy()
+
+
+class SmallVolumeTrial(KubesupTrial):
+    """A group whose volumes are separate file systems, which a scenario can fill."""
+
+    VOLUME_BYTES = 4 << 20
+
+    def __init__(self, api: ApiServer, scenario: str, logs: Path) -> None:
+        super().__init__(api, scenario, logs)
+        self.volumes: dict[str, Path] = {}
+
+    def _create_volume(self, member: str, node: str) -> None:
+        super()._create_volume(member, node)
+        pid = int(Path(os.environ["NODE_WORK"], node, "pid").read_text())
+        mount = ["mount", "--no-mtab", "--types=tmpfs", f"--options=size={self.VOLUME_BYTES}", "tmpfs"]
+        subprocess.run(["nsenter", f"--target={pid}", "--mount", *mount, self.files / member], check=True)
+        self.volumes[member] = Path(f"/proc/{pid}/root{self.files / member}")
+
+    @contextlib.contextmanager
+    def full(self, *members: str) -> Iterator[None]:
+        """Fills the volumes, and keeps taking any space that a deleted file releases."""
+        files = [self.volumes[member] / "ballast" for member in members]
+
+        def fill(_: int) -> None:
+            for path in files:
+                with contextlib.suppress(OSError), open(path, "ab", buffering=0) as file:
+                    file.write(bytes(self.VOLUME_BYTES))
+
+        filler = Writer("ballast", fill, self.log)
+        try:
+            self.wait_until("the volumes are full", filler.works)
+            yield
+        finally:
+            filler.stop()
+        for path in files:
+            path.unlink()
 
 
 class SentinelTrial(RedisTrial):
