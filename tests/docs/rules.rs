@@ -132,6 +132,10 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubectl get ", Mode::Cluster),
     ("kubectl rollout status ", Mode::Cluster),
     ("kubectl scale ", Mode::Cluster),
+    (
+        "kubectl wait statefulset/etcd ",
+        Mode::Skip("requires the example's Pods; `make test-node` runs the command"),
+    ),
     ("kubectl exec demo-0 -- kubesup status", Mode::ControlSocket),
     (
         "kubectl exec demo-0 -- kubesup history",
@@ -214,6 +218,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("text", "The edit to ", BlockKind::RolloutFailure),
     ("text", "", BlockKind::Message),
     ("yaml", "resources: [../web]", BlockKind::Kustomization),
+    ("yaml", "secretGenerator:", BlockKind::Kustomization),
     ("yaml", "patches:", BlockKind::Kustomization),
     ("yaml", "---\napiVersion: v1", BlockKind::Kustomization),
     (
@@ -226,6 +231,8 @@ const FILES: &[(&str, &str, BlockKind)] = &[
         "#!/bin/sh\n{{#if svc.me.leader}}",
         BlockKind::Kustomization,
     ),
+    ("handlebars", "#!/bin/sh\nsed ", BlockKind::Kustomization),
+    ("handlebars", "#!/bin/sh\nsh -n ", BlockKind::Kustomization),
     ("yaml", "generatorOptions:", BlockKind::Kustomization),
     ("yaml", "- name: web-templates", BlockKind::Kustomization),
     ("yaml", "extraInitContainers:", BlockKind::OtherTool),

@@ -245,3 +245,41 @@ k scale statefulset etcd --replicas=4 >/dev/null
 await "the cluster has four members" 120 'has_members 4'
 assert_no_lost_keys
 pass "a Pod joins with the volume of a removed member"
+
+run_readme() { # HEADING
+  local commands
+  commands=$(sed -n "/^## $1\$/,/^## /s/^ *kubectl /timeout 200 \"\$KUBECTL\" /p" "$example/README.md")
+  [ -n "$commands" ] || fail "the README has no commands under \"$1\""
+  bash -exc "$commands" >"$work/readme" 2>&1 || fail "a command under \"$1\" failed: $(cat "$work/readme")"
+}
+# The cordon keeps the evicted member down, so a write succeeds only if the other two members are a quorum.
+assert_survives_eviction() {
+  await "the cluster has three members" 60 'has_members 3'
+  k drain --selector=kubernetes.io/hostname --pod-selector=statefulset.kubernetes.io/pod-name=etcd-2 --timeout=120s >/dev/null
+  await_write
+  k uncordon --selector=kubernetes.io/hostname >/dev/null
+  await "the evicted member returns" 120 'has_members 3'
+  assert_no_lost_keys
+}
+scale_to_five() {
+  k scale statefulset etcd --replicas=5 >/dev/null
+  await "the cluster has five members" 120 'has_members 5'
+}
+
+scale_to_five
+run_readme "Stop and start the cluster"
+assert_survives_eviction
+pass "the README stops five members and starts three, which survive an eviction"
+
+scale_to_five
+# hooks/pre-stop races with the shutdown of the other members. Without endpoints, the hook always loses.
+k patch service etcd-client -p '{"spec": {"selector": {"matches": "nothing"}}}' >/dev/null
+await "the Service has no endpoints" 30 '! member_ids'
+k scale statefulset etcd --replicas=0 >/dev/null
+await "the cluster has stopped" 120 '[ -z "$(k get pods -o name)" ]'
+k patch service etcd-client -p '{"spec": {"selector": {"matches": null}}}' >/dev/null
+k scale statefulset etcd --replicas=3 >/dev/null
+await "three Pods list five members" 120 '[ "$(member_ids | wc -l)" = 5 ]'
+run_readme "Remove absent members"
+assert_survives_eviction
+pass "the README removes the absent members after a scale from 5 to 0 to 3"

@@ -102,10 +102,11 @@ prepare_readme() {
   prepare_registry
   NODE_NGINX=$("$here/stock/image.sh" nginx)
   NODE_BUSYBOX=$("$here/stock/image.sh" busybox)
+  NODE_BROKEN=$("$here/stock/image.sh" broken)
   NODE_UNBOUND=$("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound busybox)
-  export NODE_NGINX NODE_BUSYBOX NODE_UNBOUND
+  export NODE_NGINX NODE_BUSYBOX NODE_BROKEN NODE_UNBOUND
   # Also load the registry's images in advance. Unpacking one on a busy node delays every other pull.
-  readme_images="$example_images $images/kubesup-demo.tar $NODE_NGINX $NODE_BUSYBOX $NODE_UNBOUND"
+  readme_images="$example_images $images/kubesup-demo.tar $NODE_NGINX $NODE_BUSYBOX $NODE_BROKEN $NODE_UNBOUND"
 }
 # Builds Helm and the images for tests/node/compare/programs.
 prepare_comparison() {
@@ -136,12 +137,16 @@ prepare_habitat() {
   database=$("$here/habitat/image.sh" database "$images")
   habitat_images="$images/kubesup.tar $proxy $database"
 }
+prepare_etcd() { etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server etcd-client grep sed); }
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
   shift
   if [ "$1" -ef "$here/compare/compare.py" ]; then
     prepare_comparison
     NODE_IMAGES=$comparison_images
+  elif [ "$1" -ef "$here/etcd.sh" ]; then
+    prepare_etcd
+    NODE_IMAGES=$etcd
   elif [ "$1" -ef "$here/habitat.sh" ]; then
     prepare_habitat
     NODE_IMAGES=$habitat_images
@@ -208,7 +213,7 @@ NODE_IMAGES=$habitat_images "$here/node.sh" "$here/habitat.sh"
 assert_no_leaks "the Habitat tests"
 
 echo "# the etcd example"
-etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server etcd-client grep sed)
+prepare_etcd
 NODE_IMAGES=$etcd "$here/node.sh" "$here/etcd.sh"
 assert_no_leaks "the etcd tests"
 
