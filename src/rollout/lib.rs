@@ -52,7 +52,9 @@
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, the
 //!    revision must have enough [`Evidence`]. Until then, the rollout is
 //!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do
-//!    not. The window does not run during a rolling update or after an undo.
+//!    not. The window does not run during a rolling update or after an undo. If the group elects a leader, the
+//!    revision is neither stable nor unconfirmed until a leader has passed a window with it. Until then, it does not
+//!    become the own copy of a new Pod that has the stable revision's template either.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret.

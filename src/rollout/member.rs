@@ -96,7 +96,7 @@ struct Since {
     slot: Option<Duration>,
     /// A planned restart is waiting.
     restart: Option<Duration>,
-    /// The program works as the leader.
+    /// The program works as the leader, with the attempted revision.
     promoted: Option<Duration>,
     /// Every available member has this target.
     spread: Option<(ConfigMapRevisionId, Duration)>,
@@ -393,11 +393,9 @@ impl Member {
             self.history = ContainerHistory::New;
         }
         self.track_retries(now);
-        track(
-            &mut self.since.promoted,
-            self.local.role == Some(Role::Leader),
-            now,
-        );
+        let is_leading = self.local.role == Some(Role::Leader)
+            && self.state.attempt().is_some_and(Attempt::has_worked);
+        track(&mut self.since.promoted, is_leading, now);
         self.has_failed_promotion &= !self.has_promoted_peer() && !self.has_led_for_window(now);
         track(
             &mut self.since.secrets,

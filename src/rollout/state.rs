@@ -194,7 +194,8 @@ pub enum Load {
 pub enum Role {
     /// No other variant applies.
     Follower,
-    /// The program is promoted, and has passed a health check since. In a [`Row`], that was a stability window ago.
+    /// The program is promoted, and has passed a health check since. In a [`Row`], it has also led with the
+    /// row's revision for a stability window.
     Leader,
     /// The member's last term ended because its program did not work as the leader.
     FailedLeader,
@@ -371,6 +372,19 @@ impl Group {
             .is_some_and(Evidence::is_enough)
     }
 
+    /// Returns whether the group elects a leader, and no available leader has passed a stability window with the
+    /// revision. Followers can be healthy with any files, so the revision is then neither stable nor complete.
+    pub(crate) fn lacks_leader(
+        &self,
+        revision: ConfigMapRevisionId,
+        is_available: impl Fn(PodId) -> bool,
+    ) -> bool {
+        let has_leader = self.rows.iter().any(|(id, row)| {
+            row.role == Some(Role::Leader) && row.revision == revision && is_available(*id)
+        });
+        !has_leader && self.rows.values().any(|row| row.role.is_some())
+    }
+
     /// Returns the Pod template and the Secrets, if all members have the same.
     pub(crate) fn context(&self) -> Option<Context> {
         let mut contexts = self.rows.values().map(|row| Context {
@@ -416,7 +430,11 @@ impl Group {
 
     /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after
     /// it observed this state.
-    pub fn propose(&mut self, latest: ConfigMapRevisionId) -> bool {
+    pub fn propose(
+        &mut self,
+        latest: ConfigMapRevisionId,
+        is_available: impl Fn(PodId) -> bool,
+    ) -> bool {
         if self.target == latest {
             return false;
         }
@@ -425,6 +443,7 @@ impl Group {
             && latest != self.stable
             && self.common_revision() == Some(self.target)
             && self.has_evidence(self.target)
+            && !self.lacks_leader(self.target, is_available)
         {
             self.set_stable(self.target);
         }

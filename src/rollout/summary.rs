@@ -143,7 +143,7 @@ pub enum Wait {
     Load(Vec<String>),
     /// These members have not loaded the current Secrets, watched files or cluster state.
     Inputs(Vec<String>),
-    /// No available member is promoted.
+    /// No available leader has passed a stability window with the target.
     Leader,
     /// A Secret has broken these Pods, so no other member changes.
     Secret(Vec<String>),
@@ -355,7 +355,8 @@ impl Summary {
                 && row.revision == latest
                 && row.load != Load::Pending
         });
-        if lacks_leader(&self.members) && failed.len() >= FAILED_PROMOTIONS.min(self.members.len())
+        if group.lacks_leader(latest, |id| is_available(&self.members, id))
+            && failed.len() >= FAILED_PROMOTIONS.min(self.members.len())
         {
             return Verdict::NoLeader(failed);
         }
@@ -398,13 +399,8 @@ pub(crate) fn annotated_phase(state: &RolloutState) -> Option<RolloutPhase> {
     )
 }
 
-/// Returns whether the members elect a leader, and no available member is promoted.
-fn lacks_leader(members: &[MemberSummary]) -> bool {
-    let role = |member: &MemberSummary| member.row?.role;
-    members.iter().any(|it| role(it).is_some())
-        && !members
-            .iter()
-            .any(|it| it.available && role(it) == Some(Role::Leader))
+fn is_available(members: &[MemberSummary], id: PodId) -> bool {
+    members.iter().any(|it| it.id == id && it.available)
 }
 
 /// Returns the evidence of the available members if the rollout has ended, and that evidence is not enough.
@@ -412,9 +408,8 @@ fn missing_evidence(group: &Group, members: &[MemberSummary]) -> Option<Evidence
     if group.stage != Stage::Unconfirmed {
         return None;
     }
-    let is_available = |id| members.iter().any(|it| it.id == id && it.available);
     group
-        .evidence(group.target, is_available)
+        .evidence(group.target, |id| is_available(members, id))
         .filter(|evidence| !evidence.is_enough())
 }
 
@@ -490,7 +485,7 @@ fn wait(
         Some(Wait::Load(pending))
     } else if !outdated.is_empty() {
         Some(Wait::Inputs(outdated))
-    } else if lacks_leader(members) {
+    } else if group.lacks_leader(group.target, |id| is_available(members, id)) {
         Some(Wait::Leader)
     } else if group.phase() == RolloutPhase::Progressing || is_completing {
         Some(Wait::Completion)

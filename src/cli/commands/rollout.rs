@@ -271,7 +271,8 @@ async fn change(
         let mut proposed = state.clone();
         if let Some(recorded) = &mut proposed.group {
             let latest = rollout.read_config_maps(&recorded.config_maps).await?;
-            recorded.propose(latest.id());
+            // The command has not read the endpoints, so no leader counts as available.
+            recorded.propose(latest.id(), |_| false);
         }
         let next = match command(&proposed) {
             Ok(next) => next,

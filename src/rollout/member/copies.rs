@@ -69,6 +69,15 @@ impl Member {
         }
     }
 
+    /// Returns whether the stored copy works with this Pod's template, and no leader has worked with the revision.
+    fn prefers_stored_copy(&self, revision: ConfigMapRevisionId) -> bool {
+        self.stable_template().is_some()
+            && self.usable_group().is_some_and(|group| {
+                group.stored_size.is_some()
+                    && group.lacks_leader(revision, |id| self.roster.is_available(id))
+            })
+    }
+
     /// Keeps the attempted revision if it is stable, ends an unconfirmed rollout, or is the first that works.
     pub(super) fn track_copies(&mut self, now: Duration) {
         let Some(attempted) = self.attempt_spec().map(|it| it.config_maps.clone()) else {
@@ -108,7 +117,7 @@ impl Member {
         let (is_trusted, is_decided) = match self.config.scope {
             Scope::Group => (
                 self.evidence(revision).is_some_and(Evidence::is_enough),
-                true,
+                !self.prefers_stored_copy(revision),
             ),
             Scope::Alone { .. } => (
                 self.ready_since().is_some() || self.local.applied == Some(revision),

@@ -115,7 +115,7 @@ impl Member {
         if let Some(latest) = self.latest()
             && self.client.fresh_revision() == Some(latest)
         {
-            has_begun |= group.propose(latest);
+            has_begun |= group.propose(latest, |id| self.roster.is_available(id));
         }
         self.record_release(group, now);
         self.skip_canary(group, now);
@@ -298,7 +298,7 @@ impl Member {
             evidence,
             secrets: self.local.secrets_id,
             load: self.load(outcome, old),
-            role: self.role(now),
+            role: self.role(revision, now),
             is_fallback,
             exit_fails: !is_fallback && is_witness && !self.may_be_crash_looping(),
             template: self.template,
@@ -513,6 +513,7 @@ impl Member {
 
     /// Makes a revision stable if the group has settled on it.
     fn complete(&self, group: &mut Group, now: Duration) {
+        let is_available = |id| self.roster.is_available(id);
         if let Some(common) = group.common_revision()
             && common != group.stable
             && common != group.target
@@ -520,6 +521,7 @@ impl Member {
             && self.ready_since().is_some()
             && group.rows.values().all(|row| row.is_fallback)
             && group.has_evidence(common)
+            && !group.lacks_leader(common, is_available)
         {
             // The Pods were replaced, and the old stable revision may not work with their template.
             let was_complete = group.target == group.stable;
@@ -543,14 +545,15 @@ impl Member {
             Stage::Unconfirmed => !self.is_workload_updating(),
             Stage::Canary | Stage::Repairing | Stage::Failed(_) => false,
         };
-        if !has_ended {
+        let is_edit = group.target != group.stable;
+        if !has_ended || (is_edit && group.lacks_leader(group.target, is_available)) {
             return;
         }
         // The member that has the evidence must also have passed the window.
-        let evidence = group.evidence(group.target, |id| self.roster.is_available(id));
+        let evidence = group.evidence(group.target, is_available);
         let is_enough = evidence.is_some_and(Evidence::is_enough);
         let is_verified = evidence == self.evidence(group.target) && self.has_passed_window(now);
-        if (is_enough && is_verified) || group.target == group.stable {
+        if (is_enough && is_verified) || !is_edit {
             group.set_stable(group.target);
             group.begin();
         } else if !is_enough {

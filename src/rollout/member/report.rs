@@ -107,15 +107,16 @@ impl Member {
     }
 
     /// Returns the role of the next row. A failure counts only while it explains why the group has no leader.
-    pub(super) fn role(&self, now: Duration) -> Option<Role> {
+    pub(super) fn role(&self, revision: ConfigMapRevisionId, now: Duration) -> Option<Role> {
+        let has_led = self.attempted() == Some(revision) && self.has_led_for_window(now);
         Some(match self.local.role? {
-            Role::Leader if self.has_led_for_window(now) => Role::Leader,
+            Role::Leader if has_led => Role::Leader,
             _ if self.has_failed_promotion => Role::FailedLeader,
             _ => Role::Follower,
         })
     }
 
-    /// Returns whether the program has been the leader for a stability window. No rolling update tests that role.
+    /// Returns whether the program has led with the attempted revision for a stability window.
     pub(super) fn has_led_for_window(&self, now: Duration) -> bool {
         let window = self.config.settings.stability_window;
         self.since
