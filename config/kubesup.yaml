@@ -252,7 +252,7 @@ health-check-threshold: 3
 # Delay between the start of the program and the first health check.
 health-check-start-delay: 0s
 
-# Action when failed health checks reach the threshold: "ignore" or "restart".
+# Action when a previously healthy program fails its checks for 30s: "ignore" or "restart".
 on-health-failure: ignore
 
 # Time to keep the program running after the Pod is removed from the Service's endpoints, before a shutdown or a planned

@@ -38,7 +38,7 @@ fn probes(target: &Target<'_>) -> Vec<Finding> {
         Some(
             Finding::new(Rule::ProbeDeadlock, text)
                 .with_key(target.subject.container_field(field))
-                .with_suggestion(&["use the path /livez"]),
+                .with_suggestion(&["use the path /livez, or probe the program's own port"]),
         )
     };
     probes.into_iter().filter_map(finding).collect()

@@ -25,6 +25,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 ///
 /// With the default threshold, kubesup detects a bad change within 6 seconds.
 const VERIFICATION_INTERVAL: Duration = Duration::from_secs(2);
+/// How long health checks must keep failing before `on-health-failure` restarts the program.
+///
+/// A default liveness probe takes up to three periods of 10 seconds. kubesup repeats a failed check sooner.
+const RESTART_AFTER: Duration = Duration::from_secs(30);
 
 /// The health check state for one run of the main process.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -46,6 +50,8 @@ pub(super) struct HealthChecks {
     outdated: bool,
     /// The number of consecutive failures.
     failures: u32,
+    /// When the first of the consecutive failures that count toward a restart occurred.
+    failing_since: Option<Duration>,
 }
 
 /// The outcome of a check.
@@ -77,9 +83,11 @@ impl HealthChecks {
     ) -> Health {
         if result.is_passing() {
             (self.failures, self.is_passing) = (0, Some(true));
+            self.failing_since = None;
             return result;
         }
         self.is_passing = self.is_passing.map(|_| false);
+        self.failing_since.get_or_insert(now);
         if now >= self.due {
             self.failures = self.failures.saturating_add(1);
         }
@@ -119,6 +127,18 @@ impl HealthChecks {
     /// Returns whether the failures so far may only mean that the program is still starting.
     pub(super) fn is_pending(&self, threshold: u32) -> bool {
         self.is_passing.is_none() && self.failures < threshold
+    }
+
+    /// Makes the time until a restart begin again with the next failure.
+    pub(super) fn postpone_restart(&mut self) {
+        self.failing_since = None;
+    }
+
+    /// Returns whether a program that has passed a check has since failed often and long enough for a restart.
+    pub(super) fn needs_restart(&self, now: Duration, threshold: u32) -> bool {
+        let deadline = self.failing_since.map(|since| since + RESTART_AFTER);
+        matches!(self.condition(), Condition::Failing(failures) if failures >= threshold)
+            && deadline.is_some_and(|at| at <= now)
     }
 
     /// Returns the health for the election. A single failure never ends leadership, whatever the threshold is.

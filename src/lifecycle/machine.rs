@@ -7,8 +7,8 @@ use std::time::Duration;
 use cleanup::Cleanup;
 use decisions::Decisions;
 use exit::JobExit;
-use kubesup_settings::EnvironmentDigest;
-use kubesup_settings::SignalTarget;
+use kubesup_election::Progress;
+use kubesup_settings::{EnvironmentDigest, SignalTarget};
 
 use super::health::HealthChecks;
 use super::reconfigure::ReloadState;
@@ -43,6 +43,7 @@ pub struct Lifecycle {
     /// Whether a demotion has begun whose files are not on disk yet.
     awaits_demotion: bool,
     verification: Verification,
+    election: Progress,
     first_check: FirstCheckWait,
     cleanup_mode: CleanupMode,
     /// The running jobs and their deadlines.
@@ -206,6 +207,7 @@ impl Lifecycle {
             writing: None,
             awaits_demotion: false,
             verification: Verification::default(),
+            election: Progress::None,
             first_check: FirstCheckWait::default(),
             cleanup_mode: CleanupMode::Graceful,
             jobs: BTreeMap::new(),
@@ -275,6 +277,7 @@ impl Lifecycle {
                 | Event::WriteBegun(_)
                 | Event::WriteEnded { .. }
                 | Event::Verification(_)
+                | Event::Election(_)
                 | Event::CheckHealth
                 | Event::DemotionEnded
         );
@@ -292,6 +295,7 @@ impl Lifecycle {
                 is_stray_promotion,
             } => self.on_write_ended(is_torn, is_stray_promotion, now),
             Event::Verification(verification) => self.on_verification(verification, now),
+            Event::Election(progress) => self.election = progress,
             Event::CheckHealth => self.check_health(now),
             Event::Delivered { delivery, change } => {
                 self.on_delivered(delivery, change, now, &mut commands);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_election::Progress;
 use kubesup_settings::{EnvironmentDigest, Files, Hook, RemainingProcesses, SignalTarget};
 
 use crate::control::ControlRequest;
@@ -48,6 +49,8 @@ pub enum Event {
     /// The planned restart may begin. See [`Lifecycle::wants_restart`](crate::Lifecycle::wants_restart) and
     /// [`Lifecycle::may_drain_early`](crate::Lifecycle::may_drain_early).
     RestartPermitted(RestartPermit),
+    /// The current status of the group's election.
+    Election(Progress),
     /// A demotion has begun. The program does not start until the demoted files are on disk.
     DemotionBegun,
     /// No demotion is in progress any more. Only the caller can determine this.

@@ -158,6 +158,7 @@ impl Service {
     /// Lets each component react to the state of the others. Returns whether another round must follow.
     fn run_round(&mut self) -> bool {
         self.apply_election();
+        self.feed(Event::Election(self.leadership.progress(self.clocks)));
         let has_configured = self.configure(configuration::Input::Tick);
         let has_granted = self.advance_rollout();
         let verification = self.configuration.verification(&self.facts());

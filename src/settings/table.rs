@@ -284,7 +284,7 @@ macro_rules! table {
                 "Delay between the start of the program and the first health check"
                 { health_check_start_delay: Duration = duration_or_zero() };
             OnHealthFailure ["on-health-failure" "ACTION" Pod Is("ignore")]
-                "Action when failed health checks reach the threshold: \"ignore\" or \"restart\""
+                "Action when a previously healthy program fails its checks for 30s: \"ignore\" or \"restart\""
                 { on_health_failure: OnHealthFailure =
                     one_of(&[("ignore", OnHealthFailure::Ignore), ("restart", OnHealthFailure::Restart)]).unwrap_or_default() };
             DrainDelay ["drain-delay" "DURATION" Pod Is("3s")]

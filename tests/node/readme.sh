@@ -7,6 +7,7 @@ set -euo pipefail
 . "$here/stock/registry.sh"
 . "$here/readme/project.sh"
 . "$here/readme/udp.sh"
+. "$here/readme/hang.sh"
 . "$here/readme/leader.sh"
 . "$here/readme/guide.sh"
 
@@ -35,9 +36,9 @@ sys.exit(not has(json.load(sys.stdin)[0], json.loads(sys.argv[1])[0]))' "$(block
 }
 
 prepare_node
-serve_images "$NODE_NGINX" "$NODE_BUSYBOX" "$NODE_UNBOUND"
+serve_images "$NODE_NGINX" "$NODE_BUSYBOX" "$NODE_BROKEN" "$NODE_UNBOUND"
 tests=()
-[ $# -gt 0 ] || set -- example project tutorial udp project_guides leader worker environments helm_3 helm_4 gate
+[ $# -gt 0 ] || set -- example project secret tutorial udp hang project_guides leader worker environments helm_3 helm_4 gate
 for name; do
   "test_$name" &
   tests+=($!)

@@ -69,32 +69,6 @@ fn program_is_ready_within_seconds_after_dependency_returns() {
 }
 
 #[test]
-fn consecutive_failures_restart_program_when_configured() {
-    let dir = TestDir::new();
-    let file = dir.path().join("sick");
-    // Exit status 1 would mean WARNING, as for the hook.
-    let check = format!(
-        r#"exec:["/bin/sh", "-c", "test ! -e {} || exit 2"]"#,
-        file.display()
-    );
-    let kubesup = with_health_check(&dir, &check)
-        .flag("--health-check-threshold", "2")
-        .flag("--on-health-failure", "restart")
-        .start();
-    kubesup.wait_ready();
-    kubesup.wait_printed("up\n");
-    std::fs::write(&file, "").expect("a file");
-    wait_until(
-        "the program restarts",
-        || kubesup.log(),
-        |log| log.contains("restarting after 2 consecutive failed health checks"),
-    );
-    std::fs::remove_file(&file).expect("a file");
-    kubesup.wait_printed("up\nup\n");
-    kubesup.wait_ready();
-}
-
-#[test]
 fn foreign_log_text_is_replaced_and_never_served() {
     let dir = TestDir::new();
     let kubesup = with_health_check(&dir, r#"exec:["/bin/true"]"#).start();

@@ -3,6 +3,7 @@
 mod drain;
 mod exit_codes;
 mod graceful_stop;
+mod hang;
 mod health;
 mod hooks;
 mod output;

@@ -54,10 +54,10 @@ fn edit_and_restart_request_use_container_signal() {
 }
 
 #[test]
-fn failed_health_check_uses_declared_signal() {
+fn health_restart_uses_declared_signal() {
     let dir = TestDir::new();
     let sick = dir.path().join("var/sick").display().to_string();
-    let check = json!(["sh", "-c", format!("! rm {sick} 2>/dev/null || exit 2")]);
+    let check = json!(["sh", "-c", format!("test ! -e {sick}")]);
     let kubesup = local(&dir, &json!({"name": "demo"}))
         .args(&["--stop-signal=INT", "--on-health-failure=restart"])
         .args(&["--health-check-threshold=1", "--health-check-interval=1s"])
@@ -67,7 +67,10 @@ fn failed_health_check_uses_declared_signal() {
     kubesup.wait_ready();
     kubesup.wait_printed("up\n");
     dir.write("var/sick", "");
+    kubesup.wait_health_restart();
+    std::fs::remove_file(&sick).expect("a file");
     kubesup.wait_printed("up\nINT\nup\n");
+    kubesup.wait_ready();
 }
 
 #[test]

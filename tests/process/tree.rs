@@ -75,16 +75,17 @@ fn config_restart_terminates_detached_worker_first() {
 #[test]
 #[ignore = "needs bash and util-linux: run make test"]
 fn health_restart_waits_for_all_descendants() {
-    let package = package(&format!("{WORKER}touch sick\nexec sleep 1000\n"));
+    let package = package(&format!("{WORKER}exec sleep 1000\n"));
     package.write(
         "hooks/health-check",
-        "#!/bin/sh\n[ ! -e {{pkg.svc_var_path}}/sick ] || { rm {{pkg.svc_var_path}}/sick; exit 2; }\n",
+        "#!/bin/sh\nmkdir {{pkg.svc_var_path}}/passed-once || exit 2\n",
     );
     let kubesup = kubesup(&package)
         .flag("--on-health-failure", "restart")
         .flag("--health-check-threshold", "1")
-        .flag("--health-check-interval", "200ms")
+        .flag("--health-check-interval", "1s")
         .start();
+    kubesup.wait_health_restart();
     kubesup.wait_printed("told\nover\nalone\n");
 }
 

@@ -356,6 +356,15 @@ impl Kubesup {
         );
     }
 
+    /// Waits until `on-health-failure` begins a restart, which takes 30 seconds of failed checks.
+    pub fn wait_health_restart(&self) {
+        wait_for("the program restarts", Duration::from_secs(90), || {
+            let log = self.log();
+            let restarts = log.contains("consecutive failed health checks");
+            if restarts { Ok(()) } else { Err(log) }
+        });
+    }
+
     /// Waits for the main process and returns its PID.
     pub fn main_pid(&self) -> i64 {
         wait_for("the main process is running", WAIT_TIMEOUT, || {

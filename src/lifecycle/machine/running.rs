@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kubesup_election::Progress;
 use kubesup_settings::{OnHealthFailure, Topology};
 
 use super::super::decision::{DecisionCause, DecisionState};
@@ -165,6 +166,12 @@ impl Lifecycle {
         if ended.never_started(code) {
             checks.not_before(now.mono + SPAWN_RETRY_DELAY);
         }
+        // A follower's check can fail only because the group has no leader, which a restart does not fix.
+        let elects = self.policy.settings.topology == Topology::Leader;
+        if elects && self.election != Progress::Finished {
+            checks.postpone_restart();
+        }
+        let needs_restart = checks.needs_restart(now.mono, threshold);
         let failures = checks.failures();
         if result.is_passing() {
             checks.passed_since = Some(ended.since);
@@ -172,7 +179,7 @@ impl Lifecycle {
         }
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());
         self.set_health(shown, reason, commands);
-        if failures >= threshold
+        if needs_restart
             && self.policy.settings.on_health_failure == OnHealthFailure::Restart
             && self.state == RunState::Running
             && !self.is_terminating()

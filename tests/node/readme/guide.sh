@@ -17,11 +17,15 @@ assert_serving() { # PATTERN, which matches a header or the body
 }
 
 install_chart() {
-  local address
   [ "$(grep -c '```sh' "$root/$guide") $(grep -c '```yaml' "$root/$guide")" = "10 1" ] ||
     fail "expected ten sh blocks and one yaml block in $guide"
   run_commands $guide 1
   original_spec=$(web_spec) original_objects=$(all_objects)
+  start_load
+}
+
+start_load() {
+  local address
   address=$(k get service web -o 'jsonpath={.spec.clusterIP}')
   await_success "the Service responds" curl -fsS --max-time 5 "$address"
   python3 "$here/readme/load.py" "$address" >requests &
@@ -72,17 +76,21 @@ remove_kubesup() {
   pass "$suite: the removal restores the original release. $(count_requests)"
 }
 
-follow_guide() { # ROLLBACK_FLAG
-  install_chart
-  add_kubesup
-  revert_typo "$1"
-  make_edits
-  remove_kubesup
+# A frozen program fails requests with or without kubesup, so the load pauses.
+freeze_program() {
+  assert_only_successes
+  kill "$load"
+  assert_recovers_from_hang app=web 8080
+  start_load
 }
 
 test_helm_3() {
   enter_namespace helm-3
-  follow_guide --atomic
+  install_chart
+  add_kubesup
+  revert_typo --atomic
+  make_edits
+  remove_kubesup
 }
 
 test_helm_4() {
@@ -90,7 +98,12 @@ test_helm_4() {
   mkdir bin
   ln -s "$NODE_HELM_4" bin/helm
   PATH=$PWD/bin:$PATH
-  follow_guide --rollback-on-failure
+  install_chart
+  add_kubesup
+  revert_typo --rollback-on-failure
+  freeze_program
+  make_edits
+  remove_kubesup
 }
 
 test_gate() {

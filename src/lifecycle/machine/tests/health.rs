@@ -62,12 +62,16 @@ fn adding_or_removing_hook_takes_effect_immediately() {
     assert_eq!(life.machine.status().health, Health::Ok);
 }
 
-/// Ends every check with this status until a command results. Returns the time and the commands.
-fn ending_all(life: &mut Harness, code: i32) -> (Duration, Vec<String>) {
+/// Passes one check, and fails all others. Returns the time from the first failure to the stop signal.
+fn time_to_restart(life: &mut Harness) -> Duration {
+    life.ended(Hook::HealthCheck, 0);
+    assert_eq!(life.next(), ["start health-check"]);
+    let since = life.now;
     loop {
-        let commands = life.ended(Hook::HealthCheck, code);
+        let commands = life.ended(Hook::HealthCheck, 2);
         if !commands.is_empty() {
-            return (life.now, commands);
+            assert_eq!(commands, ["signal run 15"]);
+            return life.now.saturating_sub(since);
         }
         assert_eq!(life.next(), ["start health-check"]);
     }
@@ -77,18 +81,20 @@ fn ending_all(life: &mut Harness, code: i32) -> (Duration, Vec<String>) {
 fn consecutive_failures_restart_and_count_as_failure() {
     let mut life = Harness::new(checked(OnHealthFailure::Restart));
     life.delivered(&[RUN]);
-    let third = (60 * S, vec!["signal run 15".to_owned()]);
-    assert_eq!(ending_all(&mut life, 2), third);
+    assert_eq!(time_to_restart(&mut life), 30 * S);
     assert_eq!(life.ended(Hook::Run, 143), [""; 0]);
     let status = life.machine.status();
     assert_eq!((status.phase, status.restart_count), (Phase::BackingOff, 1));
     assert_eq!(life.next(), ["start run", "start health-check"]);
-    let again = life.now;
-    assert_eq!(
-        ending_all(&mut life, 2).0,
-        again + 60 * S,
-        "the failure count is reset"
-    );
+    assert_eq!(time_to_restart(&mut life), 30 * S, "the time is reset");
+}
+
+#[test]
+fn high_threshold_delays_restart() {
+    let policy = checked(OnHealthFailure::Restart).with(|it| it.health_check_threshold = 13);
+    let mut life = Harness::new(policy);
+    life.delivered(&[RUN]);
+    assert_eq!(time_to_restart(&mut life), 60 * S);
 }
 
 /// Extra checks between the regular checks make the program ready sooner.
@@ -114,6 +120,8 @@ fn restart_requires_consecutive_failures_and_setting() {
     }
     let mut ignoring = Harness::new(checked(OnHealthFailure::Ignore));
     ignoring.delivered(&[RUN]);
+    ignoring.ended(Hook::HealthCheck, 0);
+    ignoring.next();
     for _ in 0..20 {
         assert_eq!(ignoring.ended(Hook::HealthCheck, 2), [""; 0]);
         assert_eq!(ignoring.next(), ["start health-check"]);
@@ -125,6 +133,8 @@ fn restart_requires_consecutive_failures_and_setting() {
 fn hung_check_counts_as_failure() {
     let mut life = Harness::new(checked(OnHealthFailure::Restart));
     life.delivered(&[RUN]);
+    life.ended(Hook::HealthCheck, 0);
+    life.next();
     for _ in 0..2 {
         assert_eq!(life.next(), ["kill health-check"]);
         life.ended(Hook::HealthCheck, 137);

@@ -17,7 +17,6 @@ spec:
         kubectl.kubernetes.io/default-container: main
         kubesup.dev/service: {{yaml_name}}
         kubesup.dev/config: {{name}}-values
-        # kubesup.dev/secrets: {{name}}-secrets
         # Try each edit of a value on one Pod first, and roll it back if it fails.
         kubesup.dev/rollout: canary
         # Reject an edit if a template prints an undefined value.
@@ -31,6 +30,9 @@ spec:
         # Set a command that fails if the program does not work, or use hooks/health-check:
         # kubesup.dev/health-check: exec:COMMAND
 {{/if}}
+        # To restart a hung program, uncomment this setting. The health check must need a response from the program,
+        # and must not test a dependency, whose outage would restart every program.
+        # kubesup.dev/on-health-failure: restart
         # Exit if the program crashes twice in ten minutes, so that Kubernetes counts a restart and your alerts fire.
         kubesup.dev/restart-budget: 2/10m
 
@@ -115,6 +117,11 @@ spec:
 {{#each command}}
             - {{this}}
 {{/each}}
+          # The values of secrets.toml, if kustomization.yaml generates the Secret. The program inherits this variable.
+          # env:
+          #   - name: KUBESUP_CFG
+          #     valueFrom:
+          #       secretKeyRef: {name: {{name}}-secrets, key: secrets.toml}
           # kubesup's response already includes the health check and its threshold.
           readinessProbe:
             httpGet: {path: /readyz, port: 9631}
