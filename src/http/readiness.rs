@@ -240,6 +240,7 @@ fn config(snapshot: &Snapshot) -> Vec<String> {
     }
     let parts = [
         &snapshot.config_errors,
+        &snapshot.new_pod_errors,
         &snapshot.observed.problem_lines(),
         &snapshot.pending,
     ];

@@ -172,7 +172,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
         term: leader.map(|leader| leader.term),
         generation: service.map_or(0, |service| service.generation),
         revisions: revision_states(snapshot.revision_states()),
-        rejected: !snapshot.config_errors.is_empty(),
+        rejected: !snapshot.config_errors.is_empty() || !snapshot.new_pod_errors.is_empty(),
         unapplied: is_unapplied(snapshot),
         rollout_phase: (snapshot.rollout.as_ref()).and_then(|it| it.body.phase.clone()),
         checks: checks

@@ -214,7 +214,7 @@ impl Metrics {
             generation: new.add("kubesup_configuration_generation", "Number of configurations accepted since kubesup started", &[], Gauge::default()),
             revisions: new.add("kubesup_revision_info", "Always 1, with the revision in each state (latest, applied, signaled, stable, rejected or failed) as labels", &["state", "revision"], Family::default()),
             revision_since: new.add("kubesup_revision_timestamp_seconds", "Time when the revision reached this state, in Unix seconds", &["state"], Family::default()),
-            rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected or has failed, or the files cannot be updated, otherwise 0", &[], Gauge::default()),
+            rejected: new.add("kubesup_configuration_rejected", "1 if the latest revision was rejected or has failed, the files cannot be updated, or a bind blocks new Pods, otherwise 0", &[], Gauge::default()),
             unapplied: new.add("kubesup_configuration_unapplied", "1 if the files on disk are neither applied nor signaled, for example after a failed reconfigure hook, \
              otherwise 0", &[], Gauge::default()),
             rollout_phase: new.add("kubesup_rollout_phase", "1 for the phase of the group's rollout (Progressing, Complete, Unconfirmed or Failed), otherwise 0. Always 0 \

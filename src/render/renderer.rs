@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{Bind, Files, Settings, Topology};
-use kubesup_state::ClusterState;
+use kubesup_state::{ClusterState, DEFAULT_PORT};
 
 use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
 use crate::package::binds::Exports;
@@ -17,6 +17,7 @@ use crate::package::{
     Environment, Hook, Package, environment, layers, links, overlay, service_files,
 };
 use crate::roles::{self, Roles};
+use crate::template::context::missing_port::{self, MissingPort};
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue, UnknownValues};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
 use crate::warning::RenderWarning;
@@ -45,6 +46,8 @@ pub struct RenderedConfig {
     pub environment: Arc<Environment>,
     /// The warnings for the operator.
     pub warnings: Vec<RenderWarning>,
+    /// The ports of bound Services that are blank in the files, which can explain a failed check.
+    pub blank_ports: Vec<MissingPort>,
 }
 
 /// How a package uses the replica count of the Pod's StatefulSet.
@@ -186,14 +189,17 @@ impl Renderer {
         let reads = reads.chain(parsed.install.cfg_paths());
         let unused = layers.unused_keys(&package, &state.inputs.sources, reads);
         warnings.extend(unused.into_iter().map(RenderWarning::UnusedKey));
-        for (bind, group) in &state.binds {
-            if parsed.templates.reads_default_port(bind)
+        for (bind, key) in parsed.templates.named_exports() {
+            if key == DEFAULT_PORT
+                && let Some(group) = state.binds.get(bind)
                 && let Some(port) = Exports::of(group).port_by_order().cloned()
             {
                 let bind = bind.clone();
                 warnings.push(RenderWarning::PortByOrder { bind, port });
             }
         }
+        let mut blank_ports = parsed.missing_exports(state);
+        blank_ports.retain(|port| references.iter().any(|it| it.path.ends_with(&port.name)));
         let undefined = self.locate(&package, references);
         warnings.extend(undefined.into_iter().map(RenderWarning::Undefined));
         let shadowed = environment::shadowed(&state.inputs.env, &state.pod.container.variables);
@@ -216,6 +222,7 @@ impl Renderer {
             environment: Arc::new(environment.without(state.removed_variables())),
             staged: None,
             warnings,
+            blank_ports,
         })
     }
 
@@ -388,6 +395,12 @@ impl Parsed {
         Ok(references.concat())
     }
 
+    /// Returns the keys that a template names, although a member of their bind lacks them.
+    fn missing_exports(&self, state: &ClusterState) -> Vec<MissingPort> {
+        let find = |(bind, key): &(String, String)| missing_port::in_bind(state, bind, key);
+        self.templates.named_exports().filter_map(find).collect()
+    }
+
     /// Renders all templates, including those of the `install` hook.
     fn render(
         &self,
@@ -398,9 +411,12 @@ impl Parsed {
         let build = || context::build(input, self.templates.reach());
         let render = |tree| self.templates.render(tree, secret_paths, limits);
         let rendered = render(build());
+        let problems = |tree| render(tree).map(|it| it.absent);
         if !rendered.as_ref().is_ok_and(|it| it.absent.is_empty()) {
-            let problems = |tree| render(tree).map(|it| it.absent);
-            let ports = context::ambiguous_port::needed(input, build, problems);
+            let ports = missing_port::needed(&missing_port::of_members(input), build, problems);
+            if let Some(state) = &ports.iter().find_map(|it| it.remove_members(input.state)) {
+                return self.render(&context::Input { state, ..*input }, secret_paths, limits);
+            }
             if !ports.is_empty() {
                 return Err(ConfigErrors::of(Kind::Service, ports));
             }
@@ -411,8 +427,12 @@ impl Parsed {
             self.install
                 .render(context::install(input), secret_paths, limits)
         };
-        let (mut rendered, install) = both(rendered, install)
-            .map_err(|errors| ConfigErrors::located(Kind::Template, errors))?;
+        let (mut rendered, install) = both(rendered, install).map_err(|errors| {
+            let ports = missing_port::needed(&self.missing_exports(input.state), build, problems);
+            let mut errors = ConfigErrors::located(Kind::Template, errors);
+            errors.append(ConfigErrors::of(Kind::Service, ports));
+            errors
+        })?;
         rendered.files.extend(install.files);
         rendered.absent.extend(install.absent);
         Ok((Arc::new(rendered.files), rendered.absent))

@@ -248,9 +248,9 @@ impl Templates {
         &self.reads.cfg_paths
     }
 
-    /// Returns whether a template names the `cfg.port` of this bind's members.
-    pub(crate) fn reads_default_port(&self, bind: &str) -> bool {
-        self.reads.default_ports.contains(bind)
+    /// Returns each bind with each key of its members' `cfg` that a template names.
+    pub(crate) fn named_exports(&self) -> impl Iterator<Item = &(String, String)> {
+        self.reads.exports.iter()
     }
 
     /// Returns the uses of syntax that worked differently in Habitat 1.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use kubesup_lifecycle::status::{Health, Status, health_line};
 use kubesup_lifecycle::{ExitCause, Notice, ReloadError};
 use kubesup_render::error::ConfigErrors;
+use kubesup_render::template::context::missing_port::MissingPort;
 use kubesup_settings::{printable, truncate};
 use kubesup_state::RevisionId;
 
@@ -59,6 +60,7 @@ pub(crate) struct CheckError {
     pub(crate) exit: CheckExit,
     /// The end of the hook's output, redacted and marked as private.
     pub(crate) output: String,
+    pub(crate) blank_ports: Vec<MissingPort>,
 }
 
 /// How a failed `check` hook ended.
@@ -134,7 +136,10 @@ impl UpdateError {
                 "cannot render the configuration: timed out after {timeout:?}; give kubesup more CPU, or \
                  shorten the loops in the templates"
             )],
-            UpdateError::Check(error) => vec![error.to_string()],
+            UpdateError::Check(error) => {
+                let ports = error.blank_ports.iter().map(MissingPort::to_string);
+                [error.to_string()].into_iter().chain(ports).collect()
+            }
             UpdateError::Disk(errors) => errors.iter().map(DiskError::to_string).collect(),
         };
         truncate::lines(&lines)
@@ -185,7 +190,7 @@ impl RevisionError {
 /// A bind whose latest data a template or the check rejects.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error(
-    "bind {name} keeps its previous data; check the ports, exports and endpoints of Service {service}"
+    "bind {name} keeps its previous data in this Pod; check the ports, exports and endpoints of Service {service}"
 )]
 pub(crate) struct RejectedBind {
     pub(crate) name: String,

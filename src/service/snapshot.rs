@@ -58,6 +58,8 @@ pub struct Snapshot {
     pub config_errors: Vec<String>,
     /// The details of the `config_errors` that describe a rollback or a failed rollout.
     pub failures: Vec<FailureBody>,
+    /// Why the binds block the start of a new Pod, although this Pod has its files, one line each.
+    pub new_pod_errors: Vec<String>,
     /// The files that another process changed or removed. kubesup restores them when the program next starts.
     pub drifted: Vec<String>,
     /// The settings that changed on this Pod and require a container restart, one line each.
@@ -129,6 +131,7 @@ impl Snapshot {
             && self.suitability_error == other.suitability_error
             && self.rollout.as_ref().map(Arc::as_ptr) == other.rollout.as_ref().map(Arc::as_ptr)
             && self.config_errors == other.config_errors
+            && self.new_pod_errors == other.new_pod_errors
             && self.failures == other.failures
             && self.drifted == other.drifted
             && self.binds == other.binds

@@ -15,7 +15,7 @@ use kubesup_settings::names::EXPORT_PREFIX;
 use kubesup_settings::names::SERVICE_LABEL;
 use serde::{Deserialize, Serialize};
 
-use super::members::{self, DEFAULT_PORT, Members, ServiceMember, Slice};
+use super::members::{self, Members, ServiceMember, Slice};
 use super::validate::{self, InvalidValues};
 use super::{Delta, LocalPod, Problem, WatchError, WatchKey};
 
@@ -82,15 +82,7 @@ impl BoundGroup {
         let best = preferences
             .into_iter()
             .find(|matches| members.clone().any(matches));
-        let best = members.filter(move |member| best.is_some_and(|matches| matches(member)));
-        // A Pod can lack a named target port. The Service sends that port's requests to the other Pods.
-        let any_has_port = best.clone().any(|member| self.has_port(member));
-        best.filter(move |member| !any_has_port || self.has_port(member))
-    }
-
-    /// Returns whether the Service's ports or exports provide this member's `cfg.port`.
-    fn has_port(&self, member: &ServiceMember) -> bool {
-        self.exports.contains_key(DEFAULT_PORT) || member.default_port(&self.port_names).is_some()
+        members.filter(move |member| best.is_some_and(|matches| matches(member)))
     }
 
     /// Returns the leader, or otherwise the member that is most likely to serve a request.

@@ -3,6 +3,7 @@
 mod delivery;
 mod empty;
 mod members;
+mod new_pods;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};

@@ -22,12 +22,12 @@ fn namespace(more: &[Value]) -> Namespace<'static> {
     namespace
 }
 
-fn events_rule() -> Value {
+pub(super) fn events_rule() -> Value {
     json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]})
 }
 
 /// Returns each Event as `TYPE REASON: NOTE`, with its count.
-fn events(namespace: &Namespace<'_>) -> Vec<(String, i32)> {
+pub(super) fn events(namespace: &Namespace<'_>) -> Vec<(String, i32)> {
     let events = block_on(namespace.api::<Event>().list(&ListParams::default())).expect("events");
     let text = |event: Event| {
         assert_eq!(event.regarding.expect("a Pod").name.as_deref(), Some(POD));

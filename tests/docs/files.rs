@@ -157,8 +157,8 @@ fn annotation_export_and_template_snippets_work_together() {
     // The first port comes from the Service's export annotation.
     for line in [
         "Database postgres.default.svc:6432;",
-        "server 10.0.0.1:80;",
-        "server 10.0.0.1:81;",
+        "server 10.0.0.1:80 max_fails=1;",
+        "server 10.0.0.1:81 max_fails=1;",
     ] {
         assert!(servers.contains(line), "{servers}");
     }

@@ -314,6 +314,10 @@ fn invalid_nginx_configuration_is_never_loaded() {
             };
             let _response = wait_until("nginx has no backend", send_request, is_502);
             assert!(listed(&kubesup).is_empty(), "{}", kubesup.log());
+
+            // The check also tests the options of the empty loop.
+            namespace.config_map("nginx-config", json!({"fail_timeout": "typo"}));
+            kubesup.wait_readyz("fail_timeout=typo");
         },
     );
 }

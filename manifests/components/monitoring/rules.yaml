@@ -12,8 +12,8 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has a rejected or failed revision"
-            description: A running program keeps the previous configuration. See /v1/status for the error.
+            summary: "{{ $labels.namespace }}/{{ $labels.pod }} has a rejected or failed revision, or an unusable bind"
+            description: A running program continues. If a bind is the cause, new Pods cannot start. See /v1/status.
             runbook_url: docs/how-to/alerts.md#kubesupconfigurationrejected
         - alert: KubesupConfigurationNotApplied
           expr: kubesup_configuration_unapplied == 1 and on (namespace, pod, container) kubesup_main_process_up == 1

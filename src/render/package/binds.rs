@@ -137,6 +137,11 @@ impl Exports<'_> {
         self.port_names.first()
     }
 
+    /// Returns whether the member's `cfg` has this key.
+    pub(crate) fn has(&self, member: &ServiceMember, key: &str) -> bool {
+        member.ports.contains_key(key) || self.of_member(member).contains_key(key)
+    }
+
     /// Returns the member's ports, overridden by the export annotations.
     pub fn of_member(&self, member: &ServiceMember) -> BTreeMap<String, Value> {
         let mut cfg = ports(member, self.port_names);
@@ -217,6 +222,10 @@ fn missing_exports<'a>(
     let missing: BTreeSet<&String> = required
         .iter()
         .filter(|export| !exported.contains_key(*export))
+        // The render skips a member that lacks a port of the other members, unless that member is the leader.
+        .filter(|port| {
+            group.leader().is_some() || !group.alive().any(|it| it.ports.contains_key(*port))
+        })
         // An ambiguous port fails the render, which keeps the files. An unsatisfied bind would remove the members.
         .filter(|export| *export != DEFAULT_PORT || reported.ports.is_empty())
         .collect();

@@ -7,9 +7,9 @@
     reason = "docs/reference/templates.md documents the fields that Habitat defines"
 )]
 
-pub(crate) mod ambiguous_port;
 mod bind;
 mod kubernetes;
+pub mod missing_port;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -65,8 +65,8 @@ pub enum Bound {
 pub(super) struct Reads {
     pub(super) reach: Reach,
     pub(super) cfg_paths: Vec<Keys>,
-    /// The binds whose `cfg.port` a template names. This omits a member that is passed to a partial or to `lookup`.
-    pub(super) default_ports: BTreeSet<String>,
+    /// Each bind and `cfg` key that a template names. This omits a member that is passed to a partial or to `lookup`.
+    pub(super) exports: BTreeSet<(String, String)>,
 }
 
 /// Returns the values that `templates` can read. They must include every partial.
@@ -76,7 +76,7 @@ pub(super) fn analyze<'a>(templates: impl Iterator<Item = &'a Template>) -> Read
     Reads {
         reach: Reach::of(&collector),
         cfg_paths: collector.cfg_paths(),
-        default_ports: collector.default_ports,
+        exports: collector.exports,
     }
 }
 
@@ -123,7 +123,7 @@ struct Collector {
     has_unnamed_keys: bool,
     /// The bind that the current helper or an enclosing block refers to.
     bind: Option<String>,
-    default_ports: BTreeSet<String>,
+    exports: BTreeSet<(String, String)>,
 }
 
 impl Collector {
@@ -238,10 +238,11 @@ impl Collector {
             _ => {}
         }
         let is_relative = this == This::BlockArgument && keys.len() == steps.len();
-        if let [member @ .., "cfg", "port"] = keys.as_slice()
+        if let [member @ .., "cfg", key] = keys.as_slice()
             && (is_relative || !member.is_empty())
+            && let Some(bind) = &self.bind
         {
-            self.default_ports.extend(self.bind.clone());
+            self.exports.insert((bind.clone(), (*key).to_owned()));
         }
         if keys.is_empty() {
             self.reads_all = true;

@@ -67,7 +67,7 @@ impl Configuration {
             };
             return rejected(&error.to_string(), !error.secrets.is_empty());
         }
-        if let Some(reason) = self.startup.blocking_bind(self.settings()) {
+        if let Some(reason) = self.startup.blocking_bind(self.settings(), facts) {
             return rejected(&format!("a new Pod cannot start: {reason}"), false);
         }
         // The row's outcome already shows the restart for an edit.

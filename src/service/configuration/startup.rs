@@ -5,6 +5,7 @@ use kubesup_lifecycle::Lifecycle;
 use kubesup_render::package::{BasePackage, binds};
 use kubesup_settings::{BindingMode, Hook, Settings};
 use kubesup_state::ClusterState;
+use kubesup_state::Problem::{HeadlessService, ServiceDeleted};
 
 use super::binds::status_changes;
 use super::message::{Facts, Output};
@@ -52,11 +53,18 @@ impl Startup {
     }
 
     /// Returns why a bind blocks the first start, or would block that of a new Pod.
-    pub(super) fn blocking_bind(&self, settings: &Settings) -> Option<&String> {
-        match settings.binding_mode {
-            BindingMode::Strict => self.binds.iter().find_map(|it| it.unsatisfied.as_ref()),
-            BindingMode::Relaxed => None,
+    pub(super) fn blocking_bind(&self, settings: &Settings, facts: &Facts<'_>) -> Option<String> {
+        if settings.binding_mode == BindingMode::Relaxed {
+            return None;
         }
+        let unsatisfied = self.binds.iter().find_map(|it| it.unsatisfied.clone());
+        if unsatisfied.is_some() || self.gate.is_first() {
+            return unsatisfied;
+        }
+        // Only this Pod still knows the address of such a Service.
+        let mut problems = facts.observed.problems.iter();
+        let lost = problems.find(|it| matches!(it, ServiceDeleted { .. } | HeadlessService { .. }));
+        lost.map(ToString::to_string)
     }
 
     pub(super) fn missing_members(&self) -> Option<&String> {
@@ -111,7 +119,7 @@ impl Startup {
         let statuses = binds::statuses(state, &base.metadata);
         let mut lines = status_changes(&self.binds, &statuses);
         self.binds = statuses;
-        if may_wait && self.blocking_bind(settings).is_some() {
+        if may_wait && self.blocking_bind(settings, facts).is_some() {
             self.gate = StartGate::WaitsForBinds;
         } else if self.gate == StartGate::WaitsForBinds {
             self.gate = StartGate::WaitsForState;

@@ -8,7 +8,7 @@ use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
 use kubesup_rollout::{ConfigMapRevisionId, TestResults};
 use kubesup_settings::paths::Paths;
-use kubesup_settings::{OnExit, Settings};
+use kubesup_settings::{OnExit, Settings, truncate};
 use kubesup_state::pod::probes::ProbeTiming;
 use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 
@@ -185,6 +185,17 @@ impl Configuration {
     /// Returns the binds that keep their previous data because of those errors.
     pub(crate) fn rejected_binds(&self) -> &[RejectedBind] {
         self.updater.rejected_binds()
+    }
+
+    /// Returns why the binds block the start of a new Pod, although this Pod has its files.
+    pub(crate) fn new_pod_errors(&self, facts: &Facts<'_>) -> Vec<String> {
+        if self.gate().is_first() {
+            return Vec::new();
+        }
+        let rejected = self.rejected_binds().iter().map(ToString::to_string);
+        let causes = rejected.chain(self.startup.blocking_bind(self.settings(), facts));
+        let line = |cause| truncate::line(&format!("a new Pod cannot start: {cause}"));
+        causes.map(line).collect()
     }
 
     /// Returns whether the files on disk, or the files being written, make the program the leader.

@@ -41,6 +41,9 @@ impl Service {
                 Reporting::Elsewhere,
             ));
         }
+        for text in self.configuration.new_pod_errors(&self.facts()) {
+            reasons.push(Blocker::new("unusable bind", text, Reporting::Here));
+        }
         match self.configuration.gate() {
             StartGate::WaitsForBinds => {
                 let errors = self

@@ -72,12 +72,6 @@ impl Service {
                 lines.push(line);
             }
         }
-        lines.extend(
-            self.configuration
-                .rejected_binds()
-                .iter()
-                .map(ToString::to_string),
-        );
         lines
     }
 
@@ -117,6 +111,7 @@ impl Service {
             missing_members: configuration.missing_members().cloned(),
             checking: configuration.is_checking(),
             config_errors: self.config_errors(),
+            new_pod_errors: configuration.new_pod_errors(&self.facts()),
             failures: self.rollout.failure().into_iter().collect(),
             drifted: truncate::lines(configuration.drifted()),
             pending: truncate::lines(&configuration.pending_settings(observed)),

@@ -249,7 +249,7 @@ fn errors_name_only_rejected_binds() {
     for mut member in members() {
         member.export(["invalid", "2", "invalid"]);
         member.assert_loaded_despite_error("1 2 1 first old leads=false");
-        let errors = member.errors().join("\n");
+        let errors = member.simulator.service.snapshot().new_pod_errors.concat();
         let is_named = |name| errors.contains(&format!("bind {name} keeps its previous data"));
         assert_eq!(
             ["a", "b", "c"].map(is_named),

@@ -63,12 +63,21 @@ fn block_over_bind_is_checked_with_member() {
     ] {
         assert_eq!(check(&strict, body), [""; 0], "{body}");
     }
-    for body in ["{{m.cfg.slq}}", "{{m.sys.pi}}", "{{cfg.own}}"] {
-        assert_eq!(check(&strict, body), ["configuration"], "{body}");
+    // For a key of `cfg`, a second error names the Service and its ports.
+    for (body, errors) in [
+        ("{{m.cfg.slq}}", 2),
+        ("{{m.sys.pi}}", 1),
+        ("{{cfg.own}}", 2),
+    ] {
+        assert_eq!(
+            check(&strict, body),
+            vec!["configuration"; errors],
+            "{body}"
+        );
         assert_eq!(check(&lenient, body), ["render-warning"], "{body}");
     }
     let renamed = "{{joinHostPort m.sys.ip m.cfg.old}}";
-    assert_eq!(check(&lenient, renamed), ["configuration"]);
+    assert_eq!(check(&lenient, renamed), ["configuration"; 2]);
 }
 
 #[test]

@@ -121,6 +121,31 @@ fn port_follows_order_of_service() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn only_needed_port_selects_members() {
+    const NAMED: &str =
+        "{{#eachAlive bind.db.members as |m|}}{{joinHostPort m.sys.ip m.cfg.sql}};{{/eachAlive}}";
+    const OPTIONAL: &str = "{{#eachAlive bind.db.members}}{{sys.ip}}:{{cfg.sql}}\
+        {{#if cfg.metrics}}+{{cfg.metrics}}{{/if}};{{/eachAlive}}";
+    const PARTIAL: &str = "{{#*inline \"p\"}}{{sys.ip}}:{{cfg.sql}};{{/inline}}\
+        {{#eachAlive bind.db.members}}{{> p}}{{/eachAlive}}";
+    for (template, metrics) in [(NAMED, ""), (OPTIONAL, "+9102"), (PARTIAL, "")] {
+        let namespace = namespace(ApiServer::shared(), json!({"kubesup.dev/bind": "db:pg"}));
+        let package = package();
+        package.write("BINDS", "db=sql\n").write(CONFIG, template);
+        put_service(&namespace, json!({"ports": ports(&[METRICS, SQL])}));
+        put_slice(&namespace, "pg-new", &[METRICS, SQL], &[ready(2)]);
+        put_slice(&namespace, "pg-old", &[SQL], &[ready(3), ready(4)]);
+        let kubesup = namespace.kubesup().package(package.path()).start();
+        let two = format!("10.2.0.2:5432{metrics};10.2.0.3:5432;");
+        wait_file(&kubesup, CONFIG, &format!("{two}10.2.0.4:5432;"));
+        put_slice(&namespace, "pg-exporter", &[METRICS], &[ready(1)]);
+        put_slice(&namespace, "pg-old", &[SQL], &[ready(3)]);
+        wait_file(&kubesup, CONFIG, &two);
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn two_servers_on_one_host_are_two_members() {
     let (namespace, _package, kubesup) = start("db:pg", ALIVE);
     for (name, port) in [

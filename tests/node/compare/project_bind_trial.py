@@ -56,6 +56,10 @@ class ProjectBindTrial(ProjectTrial):
         self.start_load()
         self.expect_admin("admin")
 
+    def apply_values(self, toml: str) -> None:
+        (self._project / "values.toml").write_text(toml)
+        self.kubectl("apply", "--validate=false", f"--kustomize={self._project}")
+
     def expect_admin(self, response: str | None) -> None:
         """Waits until every Pod has this response on the second route, or fails if the response is None."""
 

@@ -6,7 +6,7 @@ The conditions in scenarios.py apply, with the way `kustomize` as the control.
 
 from project_bind_trial import ProjectBindTrial
 from project_images import SETTING
-from project_trial import FIRST, ProjectTrial, Release
+from project_trial import FIRST, GATE_TIMEOUT, ProjectTrial, Release
 from trial import KUBESUP_ONLY, PROJECT_WAYS, Gate, scenario
 
 TYPO = "no_such_directive"
@@ -148,14 +148,29 @@ def project_bind_start_while_empty(trial: ProjectBindTrial) -> None:
 
 
 @scenario(KUBESUP_ONLY)
+def project_bind_typo_while_empty(trial: ProjectBindTrial) -> None:
+    """The loop that reads the value renders nothing, so only the spare server shows the typo to the canary."""
+    trial.deploy_proxy()
+    trial.stop_backend_pods("admin", "scale", "--replicas=0")
+    trial.expect_success()
+    trial.apply_values('admin_fails = "typo"\n')
+    trial.expect_gate(Gate.FAILED, mentions="max_fails=typo", seconds=GATE_TIMEOUT)
+    trial.kubectl("scale", "deployment/admin", "--replicas=1")
+    trial.expect_admin("admin")
+    trial.expect_start(trial.delete_pod(trial.pods()[0]), "web")
+    trial.expect_admin("admin")
+
+
+@scenario(KUBESUP_ONLY)
 def project_bind_renamed_port(trial: ProjectBindTrial) -> None:
     trial.deploy_proxy()
     trial.kubectl("patch", "service/admin", "--patch=spec: {ports: [{name: renamed, port: 80}]}")
     trial.stop_backend_pods("web", "rollout", "restart")
     trial.expect_admin("admin")
-    trial.expect_gate(Gate.FAILED, mentions="nginx.conf, line")
+    trial.expect_gate(Gate.FAILED, mentions="/admin from its ports (renamed)")
     log = trial.kubectl("logs", trial.pods()[0].name)
-    trial.expect("bind admin keeps its previous data" in log, "the log names the bind")
+    for text in ("nginx.conf, line", "cfg.http for a member", "a new Pod cannot start: bind admin"):
+        trial.expect(text in log, f'the log has "{text}"')
     trial.kubectl("annotate", "service/admin", "kubesup.dev/export.http=8080")
     trial.expect_start(trial.delete_pod(trial.pods()[0]), "web")
     trial.expect_success()

@@ -32,8 +32,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, pod: db-0, container: db}
             exp_annotations:
-              summary: shop/db-0 has a rejected or failed revision
-              description: A running program keeps the previous configuration. See /v1/status for the error.
+              summary: shop/db-0 has a rejected or failed revision, or an unusable bind
+              description: A running program continues. If a bind is the cause, new Pods cannot start. See /v1/status.
               runbook_url: docs/how-to/alerts.md#kubesupconfigurationrejected
       - {eval_time: 20m, alertname: KubesupRevisionMismatch}
       - eval_time: 35m

@@ -140,7 +140,7 @@ fn help(exit_status: &str, examples: &[(&str, &str)]) -> String {
 #[derive(clap::Subcommand)]
 pub(in crate::commands) enum LiveCommand {
     /// Show the program's status and any failing readiness checks
-    #[command(after_help = help("0 if ready, 1 if not ready or the latest revision is rejected or failed, 2 if the supervisor cannot be queried", &[
+    #[command(after_help = help("0 if ready, 1 if not ready, the latest revision is rejected or failed, or a bind blocks new Pods, 2 if the supervisor cannot be queried", &[
         ("Show the status of the local supervisor", "kubesup status"),
         ("Compare several Pods from outside the cluster", "kubesup status -n shop deployment/web"),
     ]))]

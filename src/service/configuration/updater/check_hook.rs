@@ -42,6 +42,7 @@ pub(super) fn error(
         is_setting: write.settings.check.is_some(),
         exit,
         output,
+        blank_ports: write.config.blank_ports.clone(),
     })
 }
 
