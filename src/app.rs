@@ -82,7 +82,7 @@ async fn supervise(
     })?;
     let arguments = directory::resolve_arguments(arguments, directory);
     let source = StateSource::of(&arguments, &process_env)?;
-    let variables = source.environment(&process_env.environment);
+    let variables = source.environment(&process_env.environment)?;
     let local = source.local_layer(&process_env.environment);
     let mut layers = layers(&arguments, &process_env, local, &variables)?;
     let is_cluster = source.is_cluster();
@@ -123,7 +123,7 @@ async fn supervise(
         tokio::task::yield_now().await;
     }
 
-    let mut environment = source.literal_environment();
+    let mut environment = source.container_environment();
     environment.retain(|(name, _)| name != kubesup_settings::keys::TOKEN_VARIABLE);
     let package = PackageSource {
         directory: package_directory(&settings, &arguments),

@@ -47,9 +47,9 @@ impl GatewaySources {
         source: &StateSource,
         settings: &Settings,
     ) -> Result<Gateway, StartError> {
-        let literal = source.literal_environment();
+        let variables = source.container_environment();
         let in_manifests = |name: &str| {
-            let found = literal.iter().find(|(other, _)| other == name);
+            let found = variables.iter().find(|(other, _)| other == name);
             found.map(|(_, value)| value.as_str()).unwrap_or_default()
         };
         let token = match &process_env.token {

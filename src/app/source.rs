@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use kubesup_cli::commands::complete_package;
 use kubesup_cli::inputs::{
-    PackageSource, in_cluster, load_options, local_identity, merge_environment,
+    PackageSource, in_cluster, load_options, local_environment, local_identity,
 };
 use kubesup_cli::{Arguments, ProcessEnv, StartError};
 use kubesup_cluster::client::{self, Connection};
@@ -142,19 +142,27 @@ impl StateSource {
         Some(layer.with(Key::ListenHttp, "127.0.0.1:9631"))
     }
 
-    /// Returns the container's literal variables from the manifests. In a cluster, the kubelet has already set them.
-    pub(crate) fn literal_environment(&self) -> Vec<(String, String)> {
+    /// Returns the container's variables from the manifests. In a cluster, the kubelet has already set them.
+    pub(crate) fn container_environment(&self) -> Vec<(String, String)> {
         match self {
             StateSource::Cluster { .. } | StateSource::NoCluster { .. } => Vec::new(),
             StateSource::Manifests {
                 identity, objects, ..
-            } => objects.literal_environment(identity).into_iter().collect(),
+            } => objects.environment(identity).into_iter().collect(),
         }
     }
 
     /// Returns the process environment, merged over the container's variables from the manifests.
-    pub(crate) fn environment(&self, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-        merge_environment(own, self.literal_environment().into_iter().collect())
+    pub(crate) fn environment(
+        &self,
+        own: &BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, StartError> {
+        match self {
+            StateSource::Cluster { .. } | StateSource::NoCluster { .. } => Ok(own.clone()),
+            StateSource::Manifests {
+                identity, objects, ..
+            } => local_environment(own, objects, identity),
+        }
     }
 
     /// Returns the manifest files and directories.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Secret;
-use kubesup_manifests::Objects;
+use kubesup_manifests::{MissingKey, Objects};
 use kubesup_render::template::undefined::UnknownValues;
 use kubesup_settings::keys::hint;
 use kubesup_settings::{ObjectKind, Settings};
@@ -17,7 +17,7 @@ use crate::target::Target;
 /// Returns the objects with an empty Secret in place of each required Secret that the manifests lack.
 pub fn with_external_secrets(objects: &Objects, settings: &Settings) -> Objects {
     let mut all = objects.clone();
-    for name in ExternalSecrets::of(objects, settings).names {
+    for name in ExternalSecrets::of(objects, settings, &[]).names {
         let mut secret = Secret::default();
         secret.metadata.name = Some(name);
         all.secrets.push(secret);
@@ -34,14 +34,15 @@ pub(crate) struct ExternalSecrets {
 }
 
 impl ExternalSecrets {
-    pub(crate) fn of(objects: &Objects, settings: &Settings) -> ExternalSecrets {
+    pub(crate) fn of(
+        objects: &Objects,
+        settings: &Settings,
+        keys: &[MissingKey],
+    ) -> ExternalSecrets {
         let mut external = ExternalSecrets::default();
         for (setting, kind, object) in References::of(settings).iter() {
-            // The Pod must work without an optional Secret. A generated Secret is not external, but misnamed.
-            if kind != ObjectKind::Secret
-                || object.optional
-                || names(objects)
-                    .any(|name| name == object.name || without_hash(name) == Some(&object.name))
+            // The Pod must work without an optional Secret.
+            if kind != ObjectKind::Secret || object.optional || !is_external(objects, &object.name)
             {
                 continue;
             }
@@ -52,10 +53,16 @@ impl ExternalSecrets {
                 _ => external.values.cfg = true,
             }
         }
+        for key in keys {
+            external.values.cfg = true;
+            if is_external(objects, &key.secret) {
+                external.names.insert(key.secret.clone());
+            }
+        }
         external
     }
 
-    /// Returns one note for each Secret.
+    /// Returns one note for each Secret, and an error for each key that a Secret in the manifests lacks.
     pub(crate) fn findings(&self, target: &Target<'_>) -> Vec<Finding> {
         let note = |name: &String| {
             let text = format!(
@@ -66,8 +73,17 @@ impl ExternalSecrets {
             );
             Finding::new(Rule::NotChecked, text)
         };
-        self.names.iter().map(note).collect()
+        let keys = target.missing_keys.iter();
+        let errors = keys
+            .filter(|key| !self.names.contains(&key.secret))
+            .map(|key| Finding::new(Rule::Dependency, key.to_string()));
+        self.names.iter().map(note).chain(errors).collect()
     }
+}
+
+/// Returns whether the manifests lack the Secret. A generated Secret is not external, but misnamed.
+fn is_external(objects: &Objects, secret: &str) -> bool {
+    !names(objects).any(|name| name == secret || without_hash(name) == Some(secret))
 }
 
 fn names(objects: &Objects) -> impl Iterator<Item = &str> {

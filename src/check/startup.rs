@@ -61,7 +61,7 @@ pub fn configuration_errors(errors: &ConfigErrors) -> Vec<Finding> {
 }
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
-    let secrets = ExternalSecrets::of(target.objects, target.settings);
+    let secrets = ExternalSecrets::of(target.objects, target.settings, target.missing_keys);
     let mut findings = secrets.findings(target);
     for problem in &target.observed.problems {
         findings.push(dependency(problem));

@@ -1,7 +1,7 @@
 //! Defines the inputs for checking one container.
 
 use k8s_openapi::api::core::v1::Service;
-use kubesup_manifests::Objects;
+use kubesup_manifests::{MissingKey, Objects};
 use kubesup_render::package::{Package, overlay};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{Hook, Layer, Layers, Reconfigure, Settings};
@@ -24,6 +24,8 @@ pub struct Target<'a> {
     pub pod_layer: &'a Layer,
     /// The objects in the manifests that the Pod can use.
     pub objects: &'a Objects,
+    /// The configuration variables whose Secret or key is not in those objects.
+    pub missing_keys: &'a [MissingKey],
     /// The result of watching those objects.
     pub observed: &'a ObservedState,
     /// The package with its local layers and the command after `--`, or `None` if it cannot be read.

@@ -17,7 +17,7 @@ pub(crate) use layers::settings_file;
 pub use layers::{layers, package_directory, settings_path};
 pub use package_source::PackageSource;
 pub(crate) use pkg_ident::latest_release;
-pub use pod::{in_cluster, load_options, local_identity, merge_environment};
+pub use pod::{in_cluster, load_options, local_environment, local_identity};
 
 use crate::StartError;
 

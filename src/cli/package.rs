@@ -93,14 +93,17 @@ impl Directory {
     }
 }
 
-/// Applies the local layers to the package once, without watching. `name` is the service name.
+/// Applies the local layers to the package once, without watching. `name` is the service name, and `pod` determines the
+/// variables that are secret.
 pub fn apply_local_layers(
     base: &BasePackage,
     name: &str,
     environment: BTreeMap<String, String>,
+    pod: Option<&kubesup_state::LocalPod>,
     user_toml: &Path,
 ) -> BasePackage {
     let mut layers = LocalLayers::new(environment);
+    layers.container = pod.map(|pod| pod.container.clone()).unwrap_or_default();
     layers.user = Some(LocalLayers::user_toml(
         user_toml,
         watched_file::read(user_toml),

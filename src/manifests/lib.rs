@@ -2,6 +2,7 @@
 
 mod ambiguity;
 mod deserialize;
+mod environment;
 mod error;
 pub mod files;
 mod kinds;
@@ -16,6 +17,7 @@ pub mod yaml;
 use std::path::{Path, PathBuf};
 
 pub use deserialize::FieldError;
+pub use environment::MissingKey;
 pub use error::{LoadError, ManifestError};
 pub use files::{Depth, Files, Piped};
 use kubesup_os::files::watcher::DirWatcher;

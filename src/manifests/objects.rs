@@ -16,8 +16,7 @@ use k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kubesup_settings::names::SERVICE_LABEL;
-use kubesup_state::pod::is_marked_as_self;
-use kubesup_state::{Delta, MAX_KEYS, PodIdentity, Replicas, TypedDelta, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, MAX_KEYS, Replicas, TypedDelta, WatchKey, WatchUpdate};
 use serde_json::Value;
 
 use super::deserialize::{self, FieldError, text};
@@ -207,23 +206,6 @@ impl Objects {
         self
     }
 
-    /// Returns the literal `env` values of the container that runs kubesup.
-    pub fn literal_environment(&self, identity: &PodIdentity) -> BTreeMap<String, String> {
-        let spec = self.local_pod.as_ref().and_then(|pod| pod.spec.as_ref());
-        let containers = spec.map_or(&[][..], |spec| &spec.containers);
-        let own = match &identity.container {
-            Some(name) => containers.iter().find(|container| container.name == *name),
-            None => containers
-                .iter()
-                .find(|container| is_marked_as_self(container))
-                .or(containers.first()),
-        };
-        own.into_iter()
-            .flat_map(|container| container.env.iter().flatten())
-            .filter_map(|variable| Some((variable.name.clone(), variable.value.clone()?)))
-            .collect()
-    }
-
     /// Returns the StatefulSet that owns the selected Pod.
     pub fn stateful_set(&self) -> Option<&StatefulSet> {
         let name = kubesup_state::pod::stateful_set(self.local_pod.as_ref()?)?;
@@ -278,7 +260,7 @@ impl Objects {
     }
 
     /// Returns the first object with this name in `namespace`, which defaults to the Pod's namespace.
-    fn find<'a, K: Metadata<Ty = ObjectMeta>>(
+    pub(super) fn find<'a, K: Metadata<Ty = ObjectMeta>>(
         &self,
         objects: &'a [K],
         namespace: Option<&str>,

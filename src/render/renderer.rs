@@ -16,7 +16,7 @@ use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, environment, layers, links, overlay, service_files,
 };
-use crate::roles::{self, Roles};
+use crate::roles::{self, Role, Roles};
 use crate::template::context::missing_port::{self, MissingPort};
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue, UnknownValues};
 use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
@@ -40,14 +40,24 @@ pub struct RenderedConfig {
     /// The files whose changes must reach the program: the rendered files, and the digests of the service files and
     /// the watched files. The watched files have absolute paths.
     pub tracked: Arc<Files>,
-    /// The files rendered for the `check` hook. `None` if the package has no such hook or staging was skipped.
-    pub staged: Option<Arc<Files>>,
+    /// The copies that have yet to pass the `check` hook, which tests the first one. Empty if the package has no such
+    /// hook or staging was skipped.
+    pub staged: Vec<StagedFiles>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
     /// The warnings for the operator.
     pub warnings: Vec<RenderWarning>,
     /// The ports of bound Services that are blank in the files, which can explain a failed check.
     pub blank_ports: Vec<MissingPort>,
+}
+
+/// The files for one run of the `check` hook. Their service paths point to the staging directory.
+#[derive(Debug, Clone)]
+pub struct StagedFiles {
+    /// The files, by path relative to the staging directory.
+    pub files: Arc<Files>,
+    /// Whether the member has these files as the leader.
+    pub is_leader: bool,
 }
 
 /// How a package uses the replica count of the Pod's StatefulSet.
@@ -189,6 +199,8 @@ impl Renderer {
         let reads = reads.chain(parsed.install.cfg_paths());
         let unused = layers.unused_keys(&package, &state.inputs.sources, reads);
         warnings.extend(unused.into_iter().map(RenderWarning::UnusedKey));
+        let overridden = layers.overridden_secrets().into_iter();
+        warnings.extend(overridden.map(RenderWarning::OverriddenKey));
         for (bind, key) in parsed.templates.named_exports() {
             if key == DEFAULT_PORT
                 && let Some(group) = state.binds.get(bind)
@@ -220,7 +232,7 @@ impl Renderer {
             tracked,
             files,
             environment: Arc::new(environment.without(state.removed_variables())),
-            staged: None,
+            staged: Vec::new(),
             warnings,
             blank_ports,
         })
@@ -267,18 +279,25 @@ impl Renderer {
 
     /// Adds the staged files for the `check` hook to the configuration that was just rendered.
     ///
-    /// Service paths in the staged files point to the staging directory instead of the current files.
+    /// With [`Roles::All`], the leader's files come first. A follower must not accept a revision with which it could
+    /// not lead, or a rolling update would replace every Pod that can.
     pub fn stage(
         &mut self,
         mut config: RenderedConfig,
+        roles: Roles,
         state: &ClusterState,
         settings: &Settings,
         paths: &Paths,
     ) -> Result<RenderedConfig, ConfigErrors> {
-        if config.package.hooks.contains_key(&Hook::Check)
-            && settings.check.is_none()
-            && let Some(parsed) = &self.parsed
-        {
+        let has_hook = config.package.hooks.contains_key(&Hook::Check) && settings.check.is_none();
+        let Some(parsed) = self.parsed.as_ref().filter(|_| has_hook) else {
+            return Ok(config);
+        };
+        let may_be_promoted =
+            settings.topology == Topology::Leader && !state.election.is_self_leader();
+        let promoted = (roles == Roles::All && may_be_promoted)
+            .then(|| roles::in_role(state, &config.package, Role::Leader));
+        for state in promoted.iter().chain([state]) {
             let input = context::Input {
                 state,
                 package: &config.package,
@@ -287,8 +306,10 @@ impl Renderer {
                 paths: &paths.staged(),
             };
             let (files, _) = parsed.render(&input, &config.secret_paths, &self.limits)?;
-            config.staged = Some(files);
+            let is_leader = state.election.is_self_leader();
+            config.staged.push(StagedFiles { files, is_leader });
         }
+        config.staged.dedup_by(|a, b| a.files == b.files);
         Ok(config)
     }
 
@@ -525,7 +546,7 @@ mod tests {
             .insert(Hook::Check, source("check", "#!/bin/sh\n"));
         let (state, settings, paths) = (ClusterState::default(), settings(), Paths::default());
         let config = renderer.make(&state, &package, &settings, &paths)?;
-        renderer.stage(config, &state, &settings, &paths)
+        renderer.stage(config, Roles::All, &state, &settings, &paths)
     }
 
     #[test]
@@ -544,7 +565,7 @@ mod tests {
             let template = format!("{word} {{{{pkg.svc_config_path}}}}");
             let config = make(&mut renderer, "", &template).expect("a revision");
             assert_eq!(config.files["config/t"], format!("{word} config"));
-            let staged = config.staged.expect("the package has a check hook");
+            let staged = &config.staged[0].files;
             assert_eq!(staged["config/t"], format!("{word} .staged/config"));
         }
     }

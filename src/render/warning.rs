@@ -1,6 +1,6 @@
 //! Defines the warnings about a configuration that renders successfully.
 
-use crate::package::layers::UnusedKey;
+use crate::package::layers::{OverriddenKey, UnusedKey};
 use crate::package::location::{Located, Location};
 use crate::template::TemplateError;
 use crate::template::undefined::UndefinedValue;
@@ -17,6 +17,9 @@ pub enum RenderWarning {
     /// A key has no default, and no template reads it.
     #[error("{0}")]
     UnusedKey(UnusedKey),
+    /// A ConfigMap overrides a value from a Secret.
+    #[error("{0}")]
+    OverriddenKey(OverriddenKey),
     /// A template reads a `cfg.port` that changes if the bound Service gains a port.
     #[error(
         "bind {bind}: cfg.port is the Service's first port, currently {port}, so a new port can replace it; read the \
@@ -42,6 +45,7 @@ impl Located for RenderWarning {
             RenderWarning::OldSyntax(error) => error.location(),
             RenderWarning::Undefined(value) => Some(&value.origin),
             RenderWarning::UnusedKey(key) => Some(&key.origin),
+            RenderWarning::OverriddenKey(key) => Some(&key.origin),
             RenderWarning::PortByOrder { .. }
             | RenderWarning::ShadowedVariables(_)
             | RenderWarning::IgnoredCommand => None,
@@ -53,6 +57,7 @@ impl Located for RenderWarning {
             RenderWarning::OldSyntax(error) => error.line(),
             RenderWarning::Undefined(value) => value.line,
             RenderWarning::UnusedKey(_)
+            | RenderWarning::OverriddenKey(_)
             | RenderWarning::PortByOrder { .. }
             | RenderWarning::ShadowedVariables(_)
             | RenderWarning::IgnoredCommand => None,

@@ -71,8 +71,9 @@ pub struct Snapshot {
 impl Snapshot {
     /// Returns one line for each input that has no effect, such as a misspelled annotation or key.
     pub fn ignored_inputs(&self) -> Vec<String> {
+        use RenderWarning::{OverriddenKey, UnusedKey};
         let warnings = self.config.iter().flat_map(|config| &config.warnings);
-        let keys = warnings.filter(|warning| matches!(warning, RenderWarning::UnusedKey(_)));
+        let keys = warnings.filter(|warning| matches!(warning, UnusedKey(_) | OverriddenKey(_)));
         let mut lines = self.observed.warning_lines();
         lines.extend(keys.map(RenderWarning::to_string));
         lines

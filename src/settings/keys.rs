@@ -9,6 +9,8 @@ use super::table::table;
 pub const ANNOTATION_PREFIX: &str = "kubesup.dev/";
 /// The prefix of kubesup's environment variables.
 pub const ENVIRONMENT_PREFIX: &str = "KUBESUP_";
+/// The variable that provides a configuration layer regardless of the package name.
+pub const CFG_VARIABLE: &str = "KUBESUP_CFG";
 /// The only source of the HTTP API's token, which keeps the token out of files and command lines.
 pub const TOKEN_VARIABLE: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 

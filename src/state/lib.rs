@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 pub use binds::{BoundGroup, BoundLeader};
 pub use cache::CachedState;
-pub use config_map::{MAX_KEYS, content as config_map_content};
+pub use config_map::{MAX_KEYS, content as config_map_content, secret_content};
 pub use edit::Edit;
 pub use inputs::{Inputs, RevisionId, hex};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};

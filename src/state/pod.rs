@@ -305,6 +305,14 @@ pub fn containers(pod: &Pod) -> impl Iterator<Item = &ApiContainer> {
     })
 }
 
+/// Returns whether any container gets an environment variable from a Secret.
+pub fn has_secret_variables(pod: &Pod) -> bool {
+    containers(pod).map(Container::with_environment).any(|it| {
+        let mut parts = it.env_from.iter();
+        !it.secret_variables.is_empty() || parts.any(|(part, _)| matches!(part, Part::Secret(_)))
+    })
+}
+
 /// Returns the kubelet's status of a container or an init container.
 pub fn container_status<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerStatus> {
     let status = pod.status.as_ref()?;

@@ -20,8 +20,6 @@ use crate::package::{Directory, FileSystem, Mounts};
 pub(super) struct ContainerInputs {
     /// The variable and flag layers, in order of increasing precedence.
     pub(super) layers: Vec<Layer>,
-    /// The variables with literal values.
-    pub(super) environment: BTreeMap<String, String>,
     /// The `KUBESUP_` variables that are not settings.
     pub(super) unknown_variables: Vec<load::UnknownVariable>,
     /// The program to run.
@@ -121,7 +119,6 @@ pub(super) fn read(subject: &Subject) -> ContainerInputs {
     read.layers = layers
         .map(|layer| layer.in_container(&container.name))
         .collect();
-    read.environment = environment;
     read
 }
 

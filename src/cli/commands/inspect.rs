@@ -15,9 +15,7 @@ use kubesup_settings::{Layers, load, resolve};
 use kubesup_state::{PodIdentity, Store};
 
 use super::container::{self, Program};
-use crate::inputs::{
-    self, layers, load_options, local_identity, merge_environment, package_directory,
-};
+use crate::inputs::{self, layers, load_options, local_identity, package_directory};
 use crate::package::Directory;
 use crate::{Arguments, ProcessEnv, StartError};
 
@@ -28,7 +26,7 @@ pub(super) struct Inspected {
     pub(super) resolved: ResolvedPod,
     /// All settings layers except the Pod's.
     pub(super) layers: Layers,
-    /// The known environment variables of the container.
+    /// The caller's environment, which overrides the container's variables.
     pub(super) environment: BTreeMap<String, String>,
     /// The program to run.
     pub(super) program: Program,
@@ -259,7 +257,7 @@ fn inspected(
     };
     Inspected {
         namespace,
-        environment: merge_environment(&process_env.environment, container.environment),
+        environment: process_env.environment.clone(),
         program: Program {
             command: if arguments.command.is_empty() {
                 container.program.command

@@ -13,7 +13,7 @@ use kubesup_state::{ClusterState, ObservedState, PodIdentity, Store, WatchKey};
 use super::container;
 use crate::error::usage;
 use crate::inputs::{
-    self, PackageSource, layers, load_options, local_identity, merge_environment, package_directory,
+    self, PackageSource, layers, load_options, local_environment, local_identity, package_directory,
 };
 use crate::{ProcessEnv, StartError};
 
@@ -47,10 +47,7 @@ pub(super) fn gather(
             StartError::Usage(lines)
         }
     })?;
-    let environment = merge_environment(
-        &process_env.environment,
-        objects.literal_environment(&identity),
-    );
+    let environment = local_environment(&process_env.environment, &objects, &identity)?;
     // Omit the local mode defaults, so that the output matches a cluster and does not depend on the user.
     let layers = layers(arguments, process_env, None, &environment)?;
     let settings = resolve(&layers, None).map_err(usage)?;
@@ -93,6 +90,7 @@ pub(super) fn gather(
         &package.read(),
         &settings.name,
         environment,
+        observed.pod.as_deref(),
         &kubesup_service::user_toml(&settings),
     );
     match (observed.state, base) {

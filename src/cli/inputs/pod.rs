@@ -4,19 +4,25 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use kubesup_cluster::{client, identity};
-use kubesup_manifests::{Depth, Files, LoadOptions, Piped, PodFilter};
+use kubesup_manifests::{Depth, Files, LoadOptions, Objects, Piped, PodFilter};
 use kubesup_state::PodIdentity;
 
 use super::{Arguments, ProcessEnv};
 use crate::StartError;
 
-/// Merges the process environment over the container's variables from the manifests.
-pub fn merge_environment(
+/// Merges the process environment over the container's variables from the manifests. Fails if neither provides the
+/// configuration that the container requires from a Secret.
+pub fn local_environment(
     own: &BTreeMap<String, String>,
-    mut literal: BTreeMap<String, String>,
-) -> BTreeMap<String, String> {
-    literal.extend(own.clone());
-    literal
+    objects: &Objects,
+    identity: &PodIdentity,
+) -> Result<BTreeMap<String, String>, StartError> {
+    let mut environment = objects.environment(identity);
+    environment.extend(own.clone());
+    match objects.missing_keys(identity, &environment).first() {
+        Some(missing) => Err(StartError::Problems(vec![missing.to_string()])),
+        None => Ok(environment),
+    }
 }
 
 /// Determines the Pod identity. The error includes both the access error and the identity error.

@@ -1,11 +1,13 @@
 //! Merges the configuration layers into the `cfg` value for templates, and tracks the source layer of each leaf.
 
 mod explain;
+mod overridden;
 mod tables;
 mod unused;
 
 pub use explain::Leaf;
 use kubesup_state::{Document, Sensitivity};
+pub use overridden::OverriddenKey;
 use serde_json::{Map, Value};
 use tables::check_depth;
 #[cfg(test)]

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use kubesup_settings::keys::CFG_VARIABLE;
 use kubesup_state::{Container, Sensitivity};
 
 use super::Source;
 use super::location::Location;
-
-/// The variable that provides a layer regardless of the package name.
-pub const CFG_VARIABLE: &str = "KUBESUP_CFG";
 
 /// Returns Habitat's variable name for a package, such as `HAB_MY_APP` for `my-app`.
 pub fn name(package: &str) -> String {

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use kubesup_check::{CheckedContainer, Completeness, Finding, Report, Rule, Severity, Target};
 use kubesup_manifests::{LoadError, ManifestError, Objects};
 use kubesup_render::package::{Package, overlay};
-use kubesup_settings::Settings;
 
 use crate::commands::container::Image;
 use crate::commands::inspect::{Inspected, LoadedManifests};
 use crate::commands::local_inputs::observe;
 use crate::commands::render::address;
-use crate::package::Directory;
+use crate::package::{Directory, apply_local_layers};
 
 /// Checks the manifests that were loaded from `paths`.
 pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
@@ -78,7 +77,18 @@ fn check_container(
     let pod_layer = user.resolved.pod_layer.as_ref()?;
     let objects = objects.clone().scoped_to(user.subject.pod.clone());
     let directory = user.package(&objects.config_maps);
-    let base = read_package(directory.as_ref(), user, settings, findings);
+    let completed = kubesup_check::with_external_secrets(&objects, settings);
+    let observed = observe(user.store(), completed);
+    let mut environment = objects.environment(&user.identity());
+    environment.extend(user.environment.clone());
+    let missing_keys = objects.missing_keys(&user.identity(), &environment);
+    let base = read_package(directory.as_ref(), user, findings).and_then(|package| {
+        let pod = observed.pod.as_deref();
+        let user_toml = kubesup_service::user_toml(settings);
+        apply_local_layers(&Ok(package), &settings.name, environment, pod, &user_toml)
+            .inspect_err(|errors| findings.extend(kubesup_check::configuration_errors(errors)))
+            .ok()
+    });
     let is_complete = directory.is_some() || user.program.image == Image::Unused;
     let target = Target {
         subject: &user.subject,
@@ -87,10 +97,8 @@ fn check_container(
         layers: &user.layers,
         pod_layer,
         objects: &objects,
-        observed: &observe(
-            user.store(),
-            kubesup_check::with_external_secrets(&objects, settings),
-        ),
+        observed: &observed,
+        missing_keys: &missing_keys,
         base: base.as_deref(),
         completeness: if is_complete {
             Completeness::Complete
@@ -103,11 +111,10 @@ fn check_container(
     target.package()
 }
 
-/// Returns the package with its local layers. Adds the errors and warnings to `findings`.
+/// Returns the package with the container's command. Adds the errors and warnings to `findings`.
 fn read_package(
     directory: Option<&Directory>,
     user: &Inspected,
-    settings: &Settings,
     findings: &mut Vec<Finding>,
 ) -> Option<Arc<Package>> {
     let mut package = match directory.map(Directory::read) {
@@ -124,14 +131,7 @@ fn read_package(
     if let Some(command) = overlay::command_hook(&user.program.command) {
         package.command = Some(command);
     }
-    let base = crate::package::apply_local_layers(
-        &Ok(Arc::new(package)),
-        &settings.name,
-        user.environment.clone(),
-        &kubesup_service::user_toml(settings),
-    );
-    base.inspect_err(|errors| findings.extend(kubesup_check::configuration_errors(errors)))
-        .ok()
+    Some(Arc::new(package))
 }
 
 fn load_error(error: &LoadError) -> Finding {

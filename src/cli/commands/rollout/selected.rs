@@ -308,7 +308,7 @@ impl<'a> SelectedGroup<'a> {
         uses_secrets: bool,
     ) -> Option<Diagnosis> {
         if let Some((container, mut diagnosis)) = Diagnosis::of_exit(pod) {
-            if uses_secrets {
+            if uses_secrets || kubesup_state::pod::has_secret_variables(pod) {
                 // The log is not redacted, and the output of this command often ends up in the log of a pipeline.
                 diagnosis.output = vec![super::failure::log_hint(name)];
                 return Some(diagnosis);

@@ -24,6 +24,8 @@ pub struct Leaf<'a> {
     pub origin: String,
     /// Whether the value must be redacted.
     pub sensitivity: Sensitivity,
+    /// The layers that set this path, in order of increasing precedence.
+    pub(super) layers: Vec<&'a Layer>,
 }
 
 impl Layers {
@@ -119,6 +121,7 @@ fn explain<'a>(
                         .map(|layer| layer.origin.locate(&value_path.path).to_string())
                         .unwrap_or_default(),
                     sensitivity: layer.map(|layer| layer.sensitivity).unwrap_or_default(),
+                    layers: candidates.iter().map(|(layer, _)| *layer).collect(),
                     path: value_path.path,
                     pointer: value_path.pointer,
                     value,

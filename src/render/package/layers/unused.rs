@@ -13,10 +13,10 @@ use crate::package::location::Location;
 use crate::package::value_path::ValuePath;
 use crate::package::{Package, exports};
 
-/// The maximum number of unused keys that kubesup examines in one configuration.
+/// The maximum number of unused keys, and of overridden keys, that kubesup examines in one configuration.
 ///
 /// At the limit, further keys are reported after these have been fixed.
-const MAX_KEYS: usize = 10;
+pub(super) const MAX_KEYS: usize = 10;
 
 /// The maximum number of names with which kubesup compares an unused key. Every render repeats the comparison.
 const MAX_CANDIDATES: usize = 1_000;

@@ -49,10 +49,11 @@ configMapGenerator:
 {{/each}}
 {{/each}}
 
-# kubesup also watches a Secret by name. Create secrets.toml, keep it out of version control, and set
-# kubesup.dev/secrets in deployment.yaml. Templates read its values as they read the others. A Secret has no canary and
-# no rollback, so keep only credentials in it.
+# For passwords, create secrets.toml and keep it out of version control. Uncomment this generator, and env in
+# deployment.yaml. Templates read its values as they read the others, but values.toml overrides them.
+# The Secret is released with the package: a wrong password stalls the update, and an undo restores the old password.
+# If a controller renews a Secret, such as a certificate, name it in kubesup.dev/files or kubesup.dev/secrets instead.
 # secretGenerator:
 #   - name: {{name}}-secrets
-#     options: {disableNameSuffixHash: true}
+#     options: {immutable: true}
 #     files: [secrets.toml]
