@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "bash is a child of the test")]
 
 mod image;
+mod secret;
 
 use std::fs;
 use std::process::Command;
@@ -176,8 +177,8 @@ fn overlay_has_own_pods_and_needed_permissions() {
     let dir = project_with_overlay();
     succeeds(
         &dir,
-        r"touch web/secrets.toml; sed -i '/^# secretGenerator/,$s/^# //' web/kustomization.yaml
-          sed -i 's|# \(kubesup.dev/secrets.*\)|\1\n        kubesup.dev/topology: leader|' web/deployment.yaml
+        r"echo 'secretGenerator: [{name: live, options: {disableNameSuffixHash: true}}]' >>web/kustomization.yaml
+          sed -i 's|kubesup.dev/config:.*|&\n        kubesup.dev/secrets: live\n        kubesup.dev/topology: leader|' web/deployment.yaml
           sed -i 's|tcp://pod-ip:1|http://pod-ip:1/|' web/deployment.yaml
           kubesup rbac -k web >web/rbac.yaml; echo >>prod/kustomization.yaml",
     );
@@ -335,7 +336,7 @@ fn project_passes_check_and_has_output_of_rbac() {
              cp rbac.yaml first; kubesup rbac -k . | cmp - first; kubesup rbac -k . >rbac.yaml; cmp rbac.yaml first
              for hook in hooks/*; do mv $hook ${{hook%.sample}}; done; touch secrets.toml
              sed -i 's/# - hooks/- hooks/; /^# secretGenerator/,$s/^# //' kustomization.yaml
-             sed -i 's/# kubesup.dev/kubesup.dev/' deployment.yaml
+             sed -i 's/# kubesup.dev/kubesup.dev/; /# env:/,/secretKeyRef/s/# //' deployment.yaml
              kubesup check --strict -k ."
         ));
         assert!(

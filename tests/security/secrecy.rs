@@ -453,3 +453,26 @@ fn check_escapes_control_characters_from_manifests() {
         "{text}"
     );
 }
+
+#[test]
+fn status_warns_if_config_map_overrides_secret_variable() {
+    let dir = demo_package();
+    dir.write(
+        "pod.yaml",
+        "apiVersion: v1
+kind: Pod
+metadata: {name: demo, annotations: {kubesup.dev/config: values, kubesup.dev/name: demo}}
+spec: {containers: [{name: demo, env: [{name: HAB_DEMO, valueFrom: {secretKeyRef: {name: s, key: k}}}]}]}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: values}, data: {greeting: placeholder}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {k: \"greeting = 'hunter2'\\ntoken = 'hunter2'\"}}",
+    );
+    let kubesup = Kubesup::builder().manifests(dir.path()).start();
+    kubesup.wait_ready();
+    assert_eq!(kubesup.config()["token"], "<redacted>");
+    let status = kubesup.get("/v1/status").1;
+    let warning = "greeting overrides the value from environment variable HAB_DEMO";
+    assert!(status.contains(warning), "{status}");
+    assert!(!status.contains("hunter2"), "{status}");
+}

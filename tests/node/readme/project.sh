@@ -98,6 +98,48 @@ test_project() {
   expect 0 "kubectl delete -k web"
 }
 
+# Follows the comment in kustomization.yaml.
+add_secret() {
+  echo 'secret = "hunter2"' >web/secrets.toml
+  sed -i '/^# secretGenerator:/,$s/^# //' web/kustomization.yaml
+  sed -i '/# env:/,/secretKeyRef/s/# //' web/deployment.yaml
+}
+
+test_secret() {
+  local old pod
+  enter_project secret
+  run_lines "$(readme_lines 1,4)"
+  add_secret
+  # With any other password, nginx prints the password and exits.
+  echo 'map "" $hunter2 { default accepted; } add_header Password ${{cfg.secret}};' >>web/config/default.conf
+  expect 0 "kubesup check --strict -k web"
+  run_lines "$(readme_lines 5)"
+  assert_response 'Password: accepted'
+  send_requests
+  old=pod-template-hash=$(project_pods '{.metadata.labels.pod-template-hash}' | uniq)
+
+  echo 'secret = "swordfish"' >web/secrets.toml
+  expect 1 "$(readme_lines 5)" 'failed on|rejected'
+  cp output shown
+  expect 0 "kubectl delete pod $(project_pods '{.metadata.name}' "$old" | sed -n 1p)"
+  await_response 'Password: accepted' "$old"
+  await "the new Pod prints the password" 90 "k logs --selector='${old/=/!=}' --tail=-1 | grep swordfish"
+  pod=$(project_pods '{.metadata.name}' "$old" | sed -n 1p)
+  {
+    k get pods,events,configmaps --field-selector="metadata.name!=$(k get configmaps -o name | grep -o 'web-config.*')" -o yaml
+    k logs "$pod"
+    k exec "$pod" -- kubesup history
+    kubesup config -k web
+  } >>shown
+  ! grep -E 'hunter2|swordfish' shown || fail "kubesup shows a password"
+
+  expect 0 "kubectl rollout undo deployment/web && kubesup rollout status deployment/web --wait"
+  await_response 'Password: accepted'
+  assert_only_successes
+  pass "secret: a new Pod starts while a wrong password stalls an update, and an undo ends it. $(count_requests)"
+  expect 0 "kubectl delete -k web"
+}
+
 test_tutorial() {
   local before pids command
   enter_project tutorial
@@ -194,9 +236,7 @@ create_large_project() {
   echo '- {name: web-headers, options: {immutable: true}, files: [config/headers/secret.conf]}' | add_generator
   sed -i '/mountPath: .*config *}$/a\            - {name: headers, mountPath: /kubesup/package/config/headers}' web/deployment.yaml
   echo '        - {name: headers, configMap: {name: web-headers}}' >>web/deployment.yaml
-  echo 'secret = "hunter2"' >web/secrets.toml
-  sed -i '/^# secretGenerator:/,$s/^# //' web/kustomization.yaml
-  sed -i 's|# \(kubesup.dev/secrets\)|\1|' web/deployment.yaml
+  add_secret
   echo '  - {name: web-tls, options: {disableNameSuffixHash: true}, literals: [tls.key=key]}' >>web/kustomization.yaml
   sed -i '/kubesup.dev\/reconfigure-/d' web/deployment.yaml
   printf 'kubesup.dev/%s\n' 'files: secret/web-tls' 'reconfigure: restart' 'topology: leader' | add_annotations
@@ -211,12 +251,14 @@ deploy_environment() { # NAME GREETING
   cd "for-$1" || exit
   run_lines "$(commands_of $page 1 | sed "$rename")"
   block $page yaml 1 | sed "$rename" >"$1/kustomization.yaml"
+  echo "secret = '$1-password'" >"$1/secrets.toml"
+  block $page yaml 2 >>"$1/kustomization.yaml"
   expect 0 "kubesup check -k $1" '/web-tls is not in the manifests'
-  block $page yaml 2 | sed "$rename" >>"$1/kustomization.yaml"
+  block $page yaml 3 | sed "$rename" >>"$1/kustomization.yaml"
   run_lines "$(commands_of $page 2 | sed "$rename")"
   assert_response "$2"
   assert_response 'Included: yes'
-  assert_response 'Secret: hunter2'
+  assert_response "Secret: $1-password"
   await "a Pod of $instance is the leader" 90 'project_pods "{.status.podIP}" | grep -Fx "$(leader_address)"'
 }
 assert_endpoints() {
