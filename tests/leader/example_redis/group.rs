@@ -201,7 +201,8 @@ impl Group {
         let mut spec = template["spec"].clone();
         spec["hostname"] = json!(name(number));
         spec["subdomain"] = json!("redis");
-        spec["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
+        let volumes = spec["volumes"].as_array_mut().expect("volumes");
+        volumes.push(json!({"name": "data", "emptyDir": {}}));
         let mut pod = json!({"metadata": metadata, "spec": spec});
         (self.adapt_pod)(&mut pod);
         self.namespace.put::<Pod>(pod);
