@@ -12,6 +12,7 @@ use crate::target::Target;
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(single_replica(target));
     findings.extend(undetected_hang(target));
+    findings.extend(unchecked_leader(target.settings));
     if target.settings.rollout == RolloutMode::Canary {
         findings.extend(no_health_check(target));
         findings.extend(unconfirmed_reload(target));
@@ -137,6 +138,18 @@ fn undetected_hang(target: &Target<'_>) -> Option<Finding> {
     ];
     let finding = Finding::new(Rule::LeaderHealthCheck, text);
     Some(finding.with_setting(Key::Topology).with_suggestion(&fix))
+}
+
+/// Warns if the `check` setting replaces the hook, which alone can test a copy of the leader's files.
+fn unchecked_leader(settings: &Settings) -> Option<Finding> {
+    if settings.topology != Topology::Leader || settings.check.is_none() {
+        return None;
+    }
+    let text = "the check setting cannot test the leader's files on a follower, so a release that breaks only the \
+                leader replaces every Pod";
+    let fix = ["delete this setting, and test {{pkg.svc_config_path}}/FILE in hooks/check"];
+    let finding = Finding::new(Rule::LeaderCheckSetting, text);
+    Some(finding.with_setting(Key::Check).with_suggestion(&fix))
 }
 
 /// Warns if a running program can get an edit without both a check and a confirmed reload.

@@ -22,7 +22,7 @@ pub enum Roles {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
+pub(crate) enum Role {
     Leader,
     Follower,
     Leaderless,
@@ -57,7 +57,7 @@ pub(crate) fn render_each<T: PartialEq>(
 }
 
 /// Returns the cluster state that this member would have in a role.
-fn in_role(actual: &ClusterState, package: &Package, role: Role) -> ClusterState {
+pub(crate) fn in_role(actual: &ClusterState, package: &Package, role: Role) -> ClusterState {
     let mut state = actual.clone();
     let members = Arc::make_mut(&mut state.members);
     let Some(me) = members.get_mut(actual.pod.member_id().as_str()) else {

@@ -57,6 +57,8 @@ pub enum DiskError {
 pub(crate) struct CheckError {
     /// Whether the command of the `check` setting ran instead of the hook.
     pub(crate) is_setting: bool,
+    /// Whether the hook tested the leader's files.
+    pub(crate) is_leader: bool,
     pub(crate) exit: CheckExit,
     /// The end of the hook's output, redacted and marked as private.
     pub(crate) output: String,
@@ -72,6 +74,9 @@ pub(crate) enum CheckExit {
 
 impl fmt::Display for CheckError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_leader {
+            f.write_str("with the leader's files, ")?;
+        }
         f.write_str(if self.is_setting {
             "the check command "
         } else {

@@ -98,7 +98,7 @@ impl RenderRequest {
                 let config = renderer.make_for(*roles, cluster_state, base, settings, paths)?;
                 match purpose {
                     Purpose::Change | Purpose::Terminating => {
-                        renderer.stage(config, cluster_state, settings, paths)
+                        renderer.stage(config, *roles, cluster_state, settings, paths)
                     }
                     Purpose::Demotion(_) | Purpose::Rollback => Ok(config),
                 }

@@ -86,16 +86,20 @@ impl Configuration {
         if !Arc::ptr_eq(&state.inputs, &revision.inputs) {
             Arc::make_mut(&mut cluster_state).inputs = Arc::clone(&revision.inputs);
         }
+        let repeats_first_check =
+            purpose == Purpose::Change && self.startup.first_check() == FirstCheck::Required;
         let request = RenderRequest {
             cluster_state: Arc::clone(&cluster_state),
             base: revision.base.clone(),
             settings: Arc::clone(self.current.settings()),
             paths: self.current.paths(),
             purpose,
-            // An error in another role must never block a promotion, a demotion or new endpoints.
-            roles: match candidate {
-                Some(_) => Roles::All,
-                None => Roles::Current,
+            // An error in another role must never block a promotion, a demotion or new endpoints. A revision whose first
+            // check was deferred is on disk, but is as untested as a candidate.
+            roles: if candidate.is_some() || repeats_first_check {
+                Roles::All
+            } else {
+                Roles::Current
             },
         };
         let update = DiskUpdate {
@@ -223,9 +227,11 @@ impl Configuration {
                         && known.environment == write.config.environment
                 })
         };
-        write.config.staged.is_some()
+        // The files on disk do not show whether those of another role have changed.
+        let has_other_role = write.config.staged.len() > 1;
+        !write.config.staged.is_empty()
             && match self.startup.first_check() {
-                FirstCheck::Normal => !is_unchanged(),
+                FirstCheck::Normal => has_other_role || !is_unchanged(),
                 FirstCheck::Deferred => false,
                 FirstCheck::Required => true,
             }

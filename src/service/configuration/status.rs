@@ -213,6 +213,13 @@ impl Configuration {
         self.demotion != Demotion::Settled
     }
 
+    /// Returns whether files are on disk, and their deferred check has not ruled out a promotion.
+    pub(crate) fn can_lead(&self) -> bool {
+        let is_rejected =
+            matches!(self.updater.error(), Some(UpdateError::Check(it)) if it.is_leader);
+        self.written().is_some() && (self.startup.is_over() || !is_rejected)
+    }
+
     /// Returns the leader in the files that the `check` hook is validating for the first time.
     pub(crate) fn leader_in_check(&self) -> Option<&Leader> {
         let update = self.updater.checking()?;

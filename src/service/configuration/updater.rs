@@ -434,8 +434,8 @@ impl DiskUpdater {
         outputs.push(Output::KillCheck);
     }
 
-    /// Ends the check, and returns its update and its error. Returns `None` if the update was canceled. `secrets`
-    /// contains the current Secret values, which the hook can also read.
+    /// Ends the check, and returns its update and its error. Returns `None` if the update was canceled, or has queued
+    /// another role's files. `secrets` contains the current Secret values, which the hook can also read.
     pub(crate) fn checked(
         &mut self,
         ended: Result<Event, Vec<DiskError>>,
@@ -446,7 +446,7 @@ impl DiskUpdater {
         let Work::Checking(_, _, Some(since)) = self.work else {
             return None;
         };
-        let (mut update, write, _) = self.take_check()?;
+        let (mut update, mut write, _) = self.take_check()?;
         let error = match ended {
             Ok(event) => {
                 check_hook::error(&write, &event, has_timed_out, secrets).map(UpdateError::Check)
@@ -454,8 +454,13 @@ impl DiskUpdater {
             Err(errors) => Some(UpdateError::Disk(errors)),
         };
         if error.is_none() {
-            update.is_checked = true;
             self.check_duration = Some(now.saturating_sub(since));
+            if write.config.staged.len() > 1 {
+                Arc::make_mut(&mut write.config).staged.remove(0);
+                self.check(update, write);
+                return None;
+            }
+            update.is_checked = true;
         }
         Some((update, write, error))
     }

@@ -36,6 +36,7 @@ fn running() -> Simulator {
 fn leader() -> Simulator {
     let mut simulator = checked(&[(Key::Topology, "leader"), (Key::Service, "db")]);
     simulator.end_check(0, &[]);
+    simulator.end_check(0, &[]);
     simulator.see_lease(released(3));
     simulator.advance(S);
     simulator.end_check(0, &[]);
@@ -51,7 +52,7 @@ fn check_runs_on_staged_paths_before_write() {
     assert!(simulator.service.snapshot().checking);
     let hook = |files: &kubesup_lifecycle::Files| files["hooks/check"].clone();
     let revision = &simulator.checks[0].config;
-    let staged = hook(revision.staged.as_ref().expect("staged"));
+    let staged = hook(&revision.staged[0].files);
     assert!(
         staged.ends_with("/svc/db/.staged/config/app.conf"),
         "{staged}"
@@ -217,6 +218,7 @@ fn demotion_does_not_wait_for_check() {
         "waits for the killed hook to exit"
     );
     simulator.end_check(137, &[]);
+    simulator.end_check(0, &[]);
     simulator.end_check(0, &[]);
     assert_eq!(
         simulator.disk[APP], "b leads=false",

@@ -19,11 +19,11 @@ impl Disk {
             return self.stage_in_place(write).inspect_err(|_| self.unstage());
         }
         let config = &write.config;
-        let (Some(files), Some(staged)) = (&self.files, &config.staged) else {
+        let (Some(files), Some(staged)) = (&self.files, config.staged.first()) else {
             return Ok(());
         };
         let uploaded = contents(&write.cluster_state.inputs.files);
-        let result = files.write_check_dir(STAGED, staged, &uploaded, secrecy(config));
+        let result = files.write_check_dir(STAGED, &staged.files, &uploaded, secrecy(config));
         result.map_err(|error| {
             self.unstage();
             vec![DiskError::Files(error.to_string())]

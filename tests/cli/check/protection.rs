@@ -193,6 +193,19 @@ fn leader_needs_check_that_detects_hang() {
 }
 
 #[test]
+fn leader_needs_check_hook_instead_of_setting() {
+    let leader = |more: &str| {
+        let annotations = format!("kubesup.dev/topology: leader, kubesup.dev/hooks: hooks, {more}");
+        workload(1, &annotations) + &hooks(&["check", "health-check"])
+    };
+    assert_findings(&leader(""), &[]);
+    assert_findings(
+        &leader("kubesup.dev/check: nginx -t"),
+        &[("leader-check-setting", "kubesup.dev/check")],
+    );
+}
+
+#[test]
 fn service_files_need_reload_method() {
     let files = "kubesup.dev/files: hooks, kubesup.dev/hooks: hooks";
     let silent = workload(1, files) + &hooks(&["init"]);

@@ -37,13 +37,48 @@ assert_hung_leader_is_replaced() { # CONDITION
   pass "$suite: a hung leader is replaced after $((SECONDS - since)) s"
 }
 
+add_hook() { # PAGE BLOCK HOOK
+  block "$1" handlebars "$2" >"$instance/hooks/$3"
+  sed -i "s|# \(- hooks/$3\)|\1|" "$instance/kustomization.yaml"
+}
+
+# Releases the current files, which no leader can run, and then replaces the leader's Pod. Sets `old` to a selector for
+# the previous release.
+assert_release_stalls() { # ERROR
+  local holder
+  holder=$(leader_name)
+  old=pod-template-hash=$(k get pod "$holder" -o 'jsonpath={.metadata.labels.pod-template-hash}')
+  expect 0 "kubectl apply -k $instance"
+  expect 1 "kubesup rollout status deployment/$instance --wait" "with the leader's files.*$1"
+  [ "$(leader_name)" = "$holder" ] || fail "the release replaced the leader"
+  expect 0 "kubectl delete pod $holder"
+  await "the previous release has three ready Pods" 90 "every_pod true '' $old"
+  project_pods '{.metadata.name}' "$old" | grep -x "$(leader_name)" >/dev/null || fail "no Pod of the previous release leads"
+}
+undo_release() {
+  expect 0 "kubectl rollout undo deployment/$instance && kubesup rollout status deployment/$instance --wait"
+}
+
 test_leader() {
-  local term pids page=docs/how-to/elect-a-leader.md
+  local term pids old page=docs/how-to/elect-a-leader.md
   enter_project leader
   run_lines "$(readme_lines 1,4)"
   add_snippets $page
+  add_hook $page 2 check
+  sed -i '\|^ *kubesup.dev/check:|d' web/deployment.yaml
   run_commands $page 1
   grep -qF "$(leader_name)" output || fail "the last command does not name the leader: $(cat output)"
+
+  (
+    cp -r web good
+    send_requests
+    echo '{{#if svc.me.leader}}add_haeder Role leader;{{/if}}' >>web/config/default.conf
+    assert_release_stalls 'unknown directive .*add_haeder'
+    undo_release
+    assert_only_successes
+    cp -r good/. web
+  )
+  pass "leader: a typo in the leader's file stalls a release. $(count_requests)"
 
   block $page yaml 2 | add_annotations
   cp -r web one-service
@@ -85,15 +120,22 @@ worker_output() {
 await_output() { await "the workers have printed: $1" 90 "[ \"\$(worker_output)\" = '$1' ]"; } # OUTPUT
 
 test_worker() {
-  local instance=worker page=docs/how-to/run-a-singleton-worker.md
+  local old instance=worker page=docs/how-to/run-a-singleton-worker.md
   enter_project worker restricted
   run_commands $page 1
   block $page yaml 1 | insert_after worker/deployment.yaml '^      annotations:' '        '
   block $page handlebars 1 >worker/config/run.sh
-  block $page handlebars 2 >worker/hooks/health-check
-  sed -i 's|# \(- hooks/health-check\)|\1|' worker/kustomization.yaml
+  add_hook $page 2 health-check
+  add_hook $page 3 check
   run_commands $page 2
   await_output "started: orders"
+
+  sed -i 's/image: busybox/image: broken/' worker/deployment.yaml
+  assert_release_stalls 'cannot load a library'
+  await_output "started: orders"
+  undo_release
+  sed -i 's/image: broken/image: busybox/' worker/deployment.yaml
+  pass "worker: an image whose program cannot start stalls a release, and the previous release keeps working"
 
   echo 'queue = "mail"' >worker/values.toml
   run_commands $page 2

@@ -40,6 +40,7 @@ pub(super) fn error(
     let output = shown_output(write, output, known);
     Some(CheckError {
         is_setting: write.settings.check.is_some(),
+        is_leader: write.config.staged.first().is_some_and(|it| it.is_leader),
         exit,
         output,
         blank_ports: write.config.blank_ports.clone(),
