@@ -28,11 +28,13 @@ impl Probes {
     /// Returns the probes of a Pod in which kubesup runs in the container `own`.
     pub(super) fn of(pod: &Pod, own: &Container) -> Probes {
         let all = super::containers(pod).flat_map(|container| {
-            let probes = container
-                .readiness_probe
-                .iter()
-                .chain(&container.liveness_probe);
-            probes.map(|probe| ProbeTiming::of(probe, container))
+            let timing = move |probe| ProbeTiming::of(probe, container);
+            let mut liveness = container.liveness_probe.as_ref().map(timing);
+            // The Pod stays ready, and the container gets no signal, until its `preStop` hook has ended.
+            if let Some(liveness) = &mut liveness {
+                liveness.time_to_fail += pre_stop_sleep(container).unwrap_or_default();
+            }
+            container.readiness_probe.iter().map(timing).chain(liveness)
         });
         Probes {
             readiness: own
@@ -62,6 +64,12 @@ impl ProbeTiming {
     }
 }
 
+/// Returns the duration of a `preStop` hook with the `sleep` action. The duration of other hooks is unknown.
+fn pre_stop_sleep(container: &Container) -> Option<Duration> {
+    let hook = container.lifecycle.as_ref()?.pre_stop.as_ref()?;
+    Some(seconds(hook.sleep.as_ref()?.seconds.try_into().ok(), 0))
+}
+
 fn seconds(field: Option<i32>, default: u32) -> Duration {
     Duration::from_secs(field.map_or(default, i32::unsigned_abs).into())
 }
@@ -74,4 +82,23 @@ pub fn port(probe: &Probe, container: &Container) -> Option<u16> {
         IntOrString::String(name) => *super::ports(container).get(name)?,
     };
     u16::try_from(number).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn pre_stop_sleep_delays_only_liveness_verdict() {
+        let pod = json!({"spec": {"containers": [{
+            "name": "a", "readinessProbe": {}, "livenessProbe": {},
+            "lifecycle": {"preStop": {"sleep": {"seconds": 5}}},
+        }]}});
+        let pod = serde_json::from_value(pod).expect("a Pod");
+        let all = Probes::of(&pod, &Container::default()).all;
+        let times: Vec<_> = all.iter().map(|it| it.time_to_fail.as_secs()).collect();
+        assert_eq!(times, [31, 36]);
+    }
 }

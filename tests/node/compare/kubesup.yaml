@@ -7,7 +7,6 @@ podAnnotations:
   kubesup.dev/rollout: canary
 container:
   readinessProbe: {httpGet: {path: /readyz, port: 9631}, tcpSocket: null, failureThreshold: 1}
-  livenessProbe: {httpGet: {path: /livez, port: 9631}, timeoutSeconds: 5}
 extraVolumes: [{name: kubesup, emptyDir: {medium: Memory}}]
 extraVolumeMounts: [{name: kubesup, mountPath: /kubesup}]
 paths: {config: &files /kubesup/svc/app/files, secret: *files, bundle: *files}

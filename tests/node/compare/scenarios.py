@@ -37,6 +37,8 @@ MISSING_IMAGE = {"image": "missing"}
 DETECTION_TIMEOUT = 20
 DEFAULT_TIMING = dict.fromkeys(SHORT_SETTINGS)
 RESTART = {"reconfigure": "restart", "reconfigure-confirm": None}
+LIVE = {"httpGet": {"path": "/live", "port": "main"}, "periodSeconds": 4, "timeoutSeconds": 4, "failureThreshold": 5}
+OWN_PROBES = {"startupProbe": LIVE, "livenessProbe": LIVE}
 STATE = "configmap/kubesup.app.default.rollout"
 
 
@@ -613,13 +615,8 @@ def redirect_loop(trial: Trial) -> None:
 
 @scenario()
 def broken_liveness_probe(trial: Trial) -> None:
-    """The edit breaks only the path of the chart's liveness probe, which the health check replaces."""
-    if trial.way is Way.KUBESUP:
-        trial.install(settings={"health-check": "http://:8080/live"})
-    else:
-        timing = {"periodSeconds": 4, "timeoutSeconds": 4, "failureThreshold": 5}
-        probe = {"httpGet": {"path": "/live", "port": "main"}, **timing}
-        trial.install(container={"startupProbe": probe, "livenessProbe": probe})
+    """The edit breaks only the path of the chart's liveness probe, which the health check also tests."""
+    trial.install(container=OWN_PROBES, settings={"health-check": "http://:8080/live"})
     trial.check_at_gate(http_get("/live"))
     allow_harmful_reload(trial)
     expect_bad_edit(trial, "harmful", config="location /live { return 404; }")
@@ -714,6 +711,50 @@ def restart_with_harmful_edit(trial: Trial) -> None:
     trial.install(replicas=2, settings=RESTART)
     trial.allow_program_restarts(2)
     expect_bad_edit(trial, "harmful", config=HARMFUL)
+
+
+@scenario(KUBESUP_ONLY)
+def restart_with_own_probes(trial: Trial) -> None:
+    """A quick restart passes the chart's liveness probe. With a harmful edit, the kubelet stops the canary first."""
+    trial.install(replicas=2, container=OWN_PROBES, settings=RESTART | {"rollout-timeout": None})
+    trial.allow_program_restarts(4)
+    expect_good_edit(trial)
+    trial.release_and_wait("harmful", config=HARMFUL)
+    trial.expect_gate(Gate.FAILED)
+    trial.expect_serving("good")
+
+
+def install_slow_program(trial: Trial, liveness_threshold: int) -> None:
+    container = {
+        "command": ["sh", "-c", 'sleep 15 && exec nginx "$@"', "sh"],
+        "startupProbe": LIVE | {"failureThreshold": 30},
+        "livenessProbe": LIVE | {"failureThreshold": liveness_threshold},
+        "lifecycle": {"preStop": {"sleep": {"seconds": 1}}},
+    }
+    trial.install(replicas=2, container=container, settings=RESTART | {"rollout-timeout": None})
+    trial.allow_program_restarts(2)
+
+
+@scenario(KUBESUP_ONLY)
+def slow_restart_with_own_probes(trial: Trial) -> None:
+    """The startup probe does not cover a planned restart, so the liveness probe must, as the guide says."""
+    install_slow_program(trial, liveness_threshold=6)
+    expect_good_edit(trial)
+
+
+@scenario(KUBESUP_ONLY)
+def restart_outlasts_liveness_probe(trial: Trial) -> None:
+    """The kubelet stops the canary before its program has started. The good edit fails, but no request does."""
+    install_slow_program(trial, liveness_threshold=2)
+    expect_bad_edit(trial, "good", mentions="the container exited")
+
+
+@scenario(KUBESUP_ONLY)
+def only_liveness_probe_broken(trial: Trial) -> None:
+    """The health check has the readiness probe's path and passes, so only the kubelet detects the harm."""
+    trial.install(container=OWN_PROBES)
+    trial.check_at_gate(http_get("/live"))
+    expect_bad_edit(trial, "harmful", config="location /live { return 404; }")
 
 
 # Secrets
