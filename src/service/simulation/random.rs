@@ -10,8 +10,8 @@ use std::time::Duration;
 use kubesup_rollout::MaxUnavailable::Count;
 
 use crate::world::Edit::{
-    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, ReloadOnly, SlowlyHarmful, StartOnly, Typo,
-    Unhealthy, Unready,
+    CrashesLeader, HangsLeader, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, RejectedAsLeader,
+    ReloadOnly, SlowlyHarmful, StartOnly, Typo, Unhealthy, Unready,
 };
 use crate::world::{
     Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, ProbeTarget, Reload,
@@ -33,6 +33,7 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         reload: rng.choice(reloads).unwrap(),
         has_package,
         has_check: true,
+        prefers_check_hook: rng.bool(),
         has_health_check: true,
         exits_with_program: false,
         strategy: rng.choice(strategies).unwrap(),
@@ -54,6 +55,8 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         has_binds: false,
         probe: secs(rng.choice([1, 1, 5]).unwrap()),
         latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
+        write_time: Duration::from_millis(rng.choice([0, 2, 20, 100]).unwrap()),
+        check_time: Duration::from_millis(rng.choice([0, 30, 300, 1500]).unwrap()),
     }
 }
 
@@ -61,8 +64,8 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
 fn random_chart(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
     if setup.probe_target == ProbeTarget::Kubesup && rng.bool() {
         setup.probe_target = ProbeTarget::Program;
-        // Only a rollout uses the kubelet's verdict.
-        setup.has_health_check = !setup.has_canary || rng.bool();
+        // Only a rollout uses the kubelet's verdict, and the leader guides require a health check.
+        setup.has_health_check = !setup.has_canary || setup.has_leader || rng.bool();
     }
     if rng.bool() {
         setup.secret = SecretSource::Watch;
@@ -81,16 +84,20 @@ fn setup_of(seed: u64, rng: &mut fastrand::Rng) -> Setup {
         _ if setup.has_package => return setup,
         _ => return random_chart(setup, rng),
     };
-    let reloads = [Reload::Confirming, Reload::Signal, Reload::Restart];
-    Setup {
+    let setup = Setup {
         has_leader,
         needs,
         replicas,
-        has_package: true,
+        // A program with data needs hooks.
+        has_package: setup.has_package || needs != Needs::Nothing,
         // With a round trip of more than 600 ms, a member can miss an election.
         latency: setup.latency.min(Duration::from_millis(100)),
-        reload: rng.choice(reloads).unwrap(),
         ..setup
+    };
+    if setup.has_package {
+        setup
+    } else {
+        random_chart(setup, rng)
     }
 }
 
@@ -105,22 +112,11 @@ fn weaken_evidence(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
     setup
 }
 
-/// Gives binds to a third of the programs that reload. With `watch`, their reloads would load a Secret out of turn.
-fn add_binds(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
-    // The `check` setting would wait for those reloads, so an edit could follow the start of a rolling update.
-    if setup.has_canary && setup.has_check && !setup.has_package {
-        return setup;
-    }
-    setup.has_binds =
-        setup.reload != Reload::Restart && setup.secret != SecretSource::Watch && rng.u8(..3) == 0;
-    setup
-}
-
 /// Runs for this long, and changes any bound Services up to 12 times.
 fn pause(world: &mut World, mut time: Duration, rng: &mut fastrand::Rng) {
     for _ in 0..12 {
         let step = Duration::from_millis(rng.u64(..8_000));
-        if !world.setup.has_binds || time < step {
+        if !world.setup.has_binds || time < step || world.violation().is_some() {
             break;
         }
         world.advance(step, |_| false);
@@ -143,7 +139,9 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
         Unready,
         OutOfMemory,
     ];
-    let edit = if rng.bool() {
+    let edit = if setup.has_leader && rng.u8(..4) == 0 {
+        rng.choice([HangsLeader, CrashesLeader, RejectedAsLeader])
+    } else if rng.bool() {
         rng.choice([Old, New, New, Newer, NeedsV2, StartOnly])
     } else {
         rng.choice(bad)
@@ -220,7 +218,10 @@ fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
     // A separate stream, so that the binds do not affect the choice of the other changes.
     let mut bind_rng = fastrand::Rng::with_seed(!seed);
     let setup = weaken_evidence(setup_of(seed, &mut rng), &mut rng);
-    let mut world = World::warm(add_binds(setup, &mut bind_rng));
+    let mut world = World::warm(Setup {
+        has_binds: bind_rng.u8(..5) == 0,
+        ..setup
+    });
     if has_timeline {
         world.log.enable();
     }

@@ -6,7 +6,9 @@ mod binds;
 mod change;
 mod container;
 mod controller;
+mod disk;
 mod excuses;
+mod gate;
 mod group;
 mod guarantees;
 mod history;
@@ -52,17 +54,19 @@ pub struct Setup {
     pub replicas: usize,
     pub budget: MaxUnavailable,
     pub reload: Reload,
-    /// Whether the image has templates and hooks. Otherwise, the Pod sets `files` and `check`.
+    /// Whether the image has templates and hooks. Otherwise, the Pod sets `files`.
     pub has_package: bool,
     /// Whether the Pod has the `check` hook or setting.
     pub has_check: bool,
+    /// Whether the check of a package is a hook. Otherwise, it is the setting, as without a package.
+    pub prefers_check_hook: bool,
     /// Whether a Pod without a package sets `health-check`. Otherwise, only the readiness probe detects harm.
     pub has_health_check: bool,
     /// Whether `on-exit` is `exit`.
     pub exits_with_program: bool,
     pub strategy: Strategy,
     pub min_ready_seconds: u64,
-    /// Whether `topology` is `leader`. This requires a package.
+    /// Whether `topology` is `leader`. Without a package, one template has the role, and no Pod has data.
     pub has_leader: bool,
     /// Whether a template lists the endpoints of two bound Services.
     pub has_binds: bool,
@@ -81,9 +85,20 @@ pub struct Setup {
     pub probe: Duration,
     /// The shortest delay of a message to or from the API server.
     pub latency: Duration,
+    /// The duration of each render and of each write.
+    pub write_time: Duration,
+    pub check_time: Duration,
 }
 
 impl Setup {
+    fn has_check_hook(self) -> bool {
+        self.has_check && self.has_package && self.prefers_check_hook
+    }
+
+    fn has_check_setting(self) -> bool {
+        self.has_check && !self.has_check_hook()
+    }
+
     /// Returns the time after which [`Edit::SlowlyHarmful`] takes effect.
     fn slow_harm(self) -> Duration {
         (self.window * 2).saturating_sub(secs(5))
@@ -110,6 +125,7 @@ pub const SETUP: Setup = Setup {
     reload: Reload::Confirming,
     has_package: true,
     has_check: true,
+    prefers_check_hook: true,
     has_health_check: true,
     exits_with_program: false,
     strategy: Strategy::Surge,
@@ -125,6 +141,8 @@ pub const SETUP: Setup = Setup {
     needs: Needs::Nothing,
     probe: secs(1),
     latency: Duration::from_millis(5),
+    write_time: Duration::ZERO,
+    check_time: Duration::ZERO,
 };
 
 /// An existing chart that runs kubesup as its entrypoint, and keeps its own probe and Secret volume.
@@ -142,6 +160,8 @@ pub enum Task {
     /// The next message about the Lease arrives.
     Lease(usize),
     Tick(usize),
+    /// The render, check or write at this position in the container ends.
+    Work(usize, usize),
     /// The program finishes its startup.
     Up(usize),
     /// kubesup finds the signal handler of a program that is not healthy yet.
@@ -193,6 +213,7 @@ pub struct World {
     /// The workload that the watches were last notified of, and whether it was updating.
     published_workload: Option<(Spec, bool)>,
     controller_at: Option<Duration>,
+    gate: gate::Gate,
     history: History,
     renderer: Renderer,
     /// Chooses among simultaneous tasks. Without it, their order is fixed.
@@ -235,6 +256,7 @@ impl World {
             published_endpoints: Vec::new(),
             published_workload: None,
             controller_at: None,
+            gate: gate::Gate::default(),
             history: History::new(setup),
             renderer: Renderer::default(),
             shuffle: None,
@@ -407,6 +429,9 @@ impl World {
                 let due = due.map(|at| at.max(pod.stalled_until[channel as usize]));
                 add(due, Task::Deliver(index, channel));
             }
+            for (position, (at, _)) in container.work.iter().enumerate() {
+                add(Some(*at), Task::Work(index, position));
+            }
             add(container.tick_at, Task::Tick(index));
         }
     }
@@ -445,6 +470,11 @@ impl World {
             Task::Deliver(index, channel) => self.deliver(index, channel),
             Task::Lease(index) => self.deliver_lease_message(index),
             Task::Tick(index) => self.step(index, Input::Tick),
+            Task::Work(index, position) => {
+                let (_, work) = self.container(index).work.remove(position);
+                self.end_work(index, work);
+                self.run_service(index);
+            }
             Task::Up(index) => self.finish_startup(index),
             Task::FindHandler(index) => self.step(index, Input::Lifecycle(Event::StartupObserved)),
             Task::Reload(index) => self.reload(index),
@@ -535,6 +565,7 @@ impl World {
     }
 
     fn notify_all(&mut self, channel: Channel) {
+        self.gate.is_current = false;
         for index in 0..self.pods.len() {
             self.notify(index, channel);
         }
@@ -545,6 +576,7 @@ impl World {
         let (end, mut simultaneous) = (self.now + time, 0);
         while !condition(self) && self.violation().is_none() {
             let (at, tasks) = self.next_tasks();
+            self.check_gate(at.min(end));
             if at > end {
                 self.now = end;
                 self.check_backends();

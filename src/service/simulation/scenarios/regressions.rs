@@ -33,9 +33,9 @@ const EXITING_CHART: Setup = Setup {
 };
 
 /// Makes each change, waits for its number of milliseconds, and asserts the guarantees. `order` is the seed for the
-/// order of simultaneous tasks.
+/// order of simultaneous tasks. Returns the excuses.
 #[track_caller]
-fn assert_schedule(setup: Setup, order: u64, changes: &[(Change, u64)]) {
+fn assert_schedule(setup: Setup, order: u64, changes: &[(Change, u64)]) -> Vec<Excuse> {
     let mut world = World::new(setup);
     world.shuffle = Some(fastrand::Rng::with_seed(order));
     for (change, delay) in changes {
@@ -44,6 +44,7 @@ fn assert_schedule(setup: Setup, order: u64, changes: &[(Change, u64)]) {
     }
     world.settle();
     assert!(!world.excuses().contains(&Excuse::OverdueRestart));
+    world.excuses().iter().copied().collect()
 }
 
 #[test]
@@ -336,4 +337,27 @@ fn edit_taken_during_startup_keeps_floor() {
         (Change::Edit(Unready), 0),
     ];
     assert_schedule(setup, 0, &changes);
+}
+
+#[test]
+fn missing_pods_lower_floor_only_without_workload() {
+    let setup = Setup {
+        replicas: 4,
+        budget: Count(2),
+        reload: Reload::Restart,
+        strategy: Strategy::Replace,
+        exits_with_program: false,
+        probe_target: ProbeTarget::Kubesup,
+        latency: Duration::from_millis(50),
+        ..EXITING_CHART
+    };
+    let changes = [
+        (Change::HideWorkload, 170_580),
+        (Change::Delete(2), 50),
+        (Change::ForceDelete(3), 1_480),
+        (Change::Edit(NeedsV2), 6_830),
+        (Change::Delete(5), 0),
+    ];
+    assert_eq!(assert_schedule(setup, 0, &changes), [Excuse::NoAccess]);
+    assert_eq!(assert_schedule(setup, 0, &changes[1..]), []);
 }

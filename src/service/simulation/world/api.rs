@@ -221,7 +221,13 @@ impl World {
                 return Err(error(ErrorKind::Missing));
             }
             (Request::Write(_), Access::ReadOnly) => return Err(error(ErrorKind::Rejected)),
-            (Request::Write(patch), _) => self.write(&patch),
+            (Request::Write(patch), _) => {
+                let response = self.write(&patch);
+                if response == Response::Written {
+                    self.pods[index].history.reported_secret = self.container(index).sent_secret;
+                }
+                response
+            }
             (Request::ConfigMaps, _) => {
                 Response::ConfigMaps(Some(self.edits[name].config_maps(name).id()))
             }

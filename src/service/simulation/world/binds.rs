@@ -124,14 +124,15 @@ impl World {
 
     /// Returns the time limit for endpoints that have been due since this time.
     fn backend_limit(&self, since: Duration) -> Duration {
-        let has_check_setting = self.setup.has_check && !self.setup.has_package;
         let only_retries = !self.setup.has_canary
             && self.latest() == Edit::Rejected
             && self.history.changed_at() + LIMIT_BEHIND_CHECK * 2 <= since;
-        if has_check_setting && !only_retries {
-            LIMIT_BEHIND_CHECK
+        // An update that checks two roles can precede the update for the endpoints.
+        let work = self.setup.check_time * 3 + self.setup.write_time * 4;
+        if self.setup.has_check_setting() && !only_retries {
+            LIMIT_BEHIND_CHECK + work
         } else {
-            LIMIT
+            LIMIT + work
         }
     }
 

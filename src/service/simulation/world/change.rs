@@ -1,5 +1,6 @@
 //! Defines what operators and faults do to a world.
 
+use super::gate::Gate;
 use super::pod::Status;
 use super::{Access, Channel, Edit, Image, World};
 use crate::secs;
@@ -137,7 +138,7 @@ impl World {
         }
         self.log.record_change(self.now, change);
         self.track_change(change);
-        let (now, spec) = (self.now, self.spec);
+        let (now, spec, edits, secret) = (self.now, self.spec, self.edits, self.secret());
         match change {
             Change::Edit(edit) => self.edit(edit),
             Change::Image(image) => self.spec.template.image = image,
@@ -198,6 +199,9 @@ impl World {
             Change::Stall(index, channel) => {
                 self.pods[index].stalled_until[channel as usize] = now + secs(10);
             }
+        }
+        if (self.spec, self.edits, self.secret()) != (spec, edits, secret) {
+            self.gate = Gate::start(now);
         }
         if self.spec.template != spec.template {
             self.track_template(spec.template);

@@ -6,21 +6,22 @@ use std::time::Duration;
 
 use kubesup_election::Moment;
 use kubesup_lifecycle::status::Phase;
-use kubesup_lifecycle::{Command, Drained, Event, ExitCause, Now};
+use kubesup_lifecycle::{Command, Drained, Event, ExitCause, Files, Now};
 use kubesup_rollout::Request;
 use kubesup_service::announce::EventTracker;
 use kubesup_service::{
     CacheUpdate, Clocks, HandoverRecord, Input, Level, LoadedCache, Output, RolloutRequest,
-    Service, Write, WriteReport,
+    Service, Write,
 };
 use kubesup_settings::Hook;
 use kubesup_state::{CachedState, Part};
 
 use super::api::Call;
+use super::disk::Work;
 use super::guarantees::Disruption;
 use super::lease::Message;
 use super::program::{Content, Program, Role};
-use super::{CHANNELS, Channel, Edit, Guarantee, Reload, World, binds};
+use super::{CHANNELS, Channel, Edit, Guarantee, Reload, World};
 use crate::secs;
 
 const STARTUP: Duration = secs(2);
@@ -92,13 +93,21 @@ pub struct Container {
     pub due: [Option<Duration>; CHANNELS.len()],
     /// The messages about the Lease, and when they arrive.
     pub lease_messages: VecDeque<(Duration, Message)>,
+    /// The renders, checks and writes in progress, and when they end.
+    pub work: Vec<(Duration, Work)>,
+    /// The jobs whose start waits for that work.
+    pub held: Vec<Hook>,
     pub disk: Option<Content>,
     /// The version of the bound Services' endpoints on disk.
-    backends: Option<u8>,
+    pub backends: Option<u8>,
+    /// When those endpoints began to differ from the program's.
+    pub backends_written_at: Duration,
     /// Since when the program has been able to load each newer version that the watches have delivered.
     pub unloaded_backends: Vec<(Duration, u8)>,
     /// The version of the Secret in the Pod's volume.
     mounted_secret: usize,
+    /// That version when the member last sent a request.
+    pub sent_secret: usize,
     watches_files: bool,
     pub program: Option<Program>,
     /// Whether the reload command is waiting for the program.
@@ -121,10 +130,14 @@ impl Container {
             call: None,
             due: Default::default(),
             lease_messages: VecDeque::new(),
+            work: Vec::new(),
+            held: Vec::new(),
             disk: None,
             backends: None,
+            backends_written_at: now,
             unloaded_backends: Vec::new(),
             mounted_secret,
+            sent_secret: mounted_secret,
             watches_files: false,
             program: None,
             is_reloading: false,
@@ -146,8 +159,7 @@ impl Container {
         Input::WatchedFiles(Arc::new(digests.into()))
     }
 
-    fn content(&self, write: &Write) -> Content {
-        let files = &write.config.files;
+    pub(super) fn content(&self, write: &Write, files: &Files) -> Content {
         let objects = &write.cluster_state.inputs.sources.objects;
         let edit = match files.get("config/a.toml") {
             Some(rendered) => rendered.as_bytes(),
@@ -169,6 +181,10 @@ impl Container {
         }
     }
 
+    pub(super) fn respond(&mut self, input: Input) {
+        self.inputs.push_back(input);
+    }
+
     fn report(&mut self, event: Event) {
         self.inputs.push_back(Input::Lifecycle(event));
     }
@@ -180,7 +196,7 @@ impl Container {
     }
 }
 
-fn ended(job: Hook, code: i32) -> Event {
+pub(super) fn ended(job: Hook, code: i32) -> Event {
     Event::Ended {
         job,
         code,
@@ -198,7 +214,7 @@ impl World {
         }
     }
 
-    /// Steps the service until it has no input left. Renders, writes and checks take no time.
+    /// Steps the service until it has no input left.
     pub(super) fn run_service(&mut self, index: usize) {
         let now = self.now;
         let mono = now.saturating_sub(self.container(index).started_at);
@@ -226,6 +242,9 @@ impl World {
                     Output::Exit(code) => exit = Some(code),
                     output => self.execute(index, output),
                 }
+            }
+            for job in std::mem::take(&mut self.container(index).held) {
+                self.start_job(index, job);
             }
         }
         // A template that reads a leader adds the Leases of the bound Services.
@@ -256,28 +275,12 @@ impl World {
     fn execute(&mut self, index: usize, output: Output) {
         let container = self.container(index);
         let response = match output {
-            Output::Render(request) => Input::Rendered(request.execute(&mut self.renderer)),
-            Output::Check(write) => {
-                let is_rejected = container.content(&write).edit == Edit::Rejected;
-                if is_rejected {
-                    self.log.selections.push((index, Edit::Rejected));
-                }
-                let fails = is_rejected || self.pods[index].fails_check;
-                Input::Checked(Ok(ended(Hook::Check, fails.into())))
+            Output::Render(request) => {
+                let result = Input::Rendered(request.execute(&mut self.renderer));
+                return self.begin_work(index, Work::Render(Box::new(result)));
             }
-            Output::Write(write) => {
-                let content = container.content(&write);
-                container.backends = write
-                    .config
-                    .files
-                    .get("config/backends")
-                    .map(|it| binds::parse(it, &container.service));
-                container.has_first_edit &= container.disk.is_none_or(|it| it.edit == content.edit);
-                self.check_files(index, content.edit);
-                self.log.steps += 1;
-                self.container(index).disk = Some(content);
-                Input::Written(Ok(WriteReport::default()))
-            }
+            Output::Check(write) => return self.begin_work(index, Work::Check(write)),
+            Output::Write(write) => return self.begin_work(index, Work::Write(write)),
             Output::Drain(_) => {
                 self.begin_shutdown(index);
                 if self.pods[index].is_available() {
@@ -300,6 +303,7 @@ impl World {
             Output::Rollout(RolloutRequest::Send {
                 number, request, ..
             }) => {
+                container.sent_secret = container.mounted_secret;
                 let is_write = matches!(request, Request::Write(_));
                 assert!(
                     container
@@ -331,20 +335,31 @@ impl World {
         self.container(index).inputs.push_back(response);
     }
 
+    fn start_job(&mut self, index: usize, job: Hook) {
+        let container = self.container(index);
+        if container.holds(job) {
+            return container.held.push(job);
+        }
+        container.report(Event::Started { job, pid: 2 });
+        match job {
+            Hook::Run => self.start_program(index),
+            Hook::Reconfigure => self.begin_reload(index),
+            Hook::HealthCheck | Hook::Suitability if self.pods[index].is_hung() => {}
+            Hook::HealthCheck => self.check_health(index),
+            Hook::Suitability => self.end_suitability(index, 0),
+            _ => panic!("the package has no hook {job:?}"),
+        }
+    }
+
     fn run_command(&mut self, index: usize, command: Command) {
-        let now = self.now;
+        let (now, container) = (self.now, self.container(index));
         match command {
-            Command::Start { job, .. } => {
-                self.container(index).report(Event::Started { job, pid: 2 });
-                match job {
-                    Hook::Run => self.start_program(index),
-                    Hook::Reconfigure => self.begin_reload(index),
-                    Hook::HealthCheck | Hook::Suitability if self.pods[index].is_hung() => {}
-                    Hook::HealthCheck => self.check_health(index),
-                    Hook::Suitability => self.end_suitability(index, 0),
-                    _ => panic!("the package has no hook {job:?}"),
-                }
+            Command::Start { job, .. } => self.start_job(index, job),
+            Command::Kill(job) | Command::Signal { job, .. } if container.held.contains(&job) => {
+                container.held.retain(|it| *it != job);
+                container.report(ended(job, 137));
             }
+            Command::Kill(Hook::Check) => container.kill_check(),
             Command::Signal { job: Hook::Run, .. } => {
                 self.begin_shutdown(index);
                 if let Some(program) = &mut self.container(index).program {
@@ -421,7 +436,7 @@ impl World {
         let program = self.container(index).program.as_mut().unwrap();
         program.up_at = None;
         if program.content.edit.prevents_start()
-            || program.content.leads_with(Edit::CrashesLeader)
+            || program.content.crashes_leader()
             || self.pods[index].is_crashing
         {
             self.end_program(index, 1);
@@ -449,8 +464,8 @@ impl World {
 
     pub(super) fn reload(&mut self, index: usize) {
         let (now, container) = (self.now, self.container(index));
-        let (content, mut program) = (container.disk.unwrap(), container.program.unwrap());
-        if content.leads_with(Edit::CrashesLeader) {
+        let (content, mut program) = (container.readable(), container.program.unwrap());
+        if content.crashes_leader() {
             self.check_load(index, content);
             self.end_program(index, 1);
             return self.run_service(index);

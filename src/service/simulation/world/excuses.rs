@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 
 use super::Guarantee::{
     self, Budget, Converges, Floor, NewPodStarts, NoEditDuringUpdate, NoSecretRollback, OneCanary,
-    Recovers, RollsBack, ServesGoodEdit, StableWorks, UpToDate,
+    Recovers, RollsBack, ServesGoodEdit, StableWorks, TrueSuccess, UpToDate,
 };
+use super::group::FAILOVER;
 use super::pod::Pod;
-use super::{Access, Change, Edit, Needs, Reload, World};
+use super::{Access, Change, Edit, Needs, Reload, SecretSource, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
@@ -24,7 +25,9 @@ pub enum Excuse {
     LostCanary,
     /// A Secret has waited for `rollout-timeout`.
     OverdueSecret,
-    /// The files of a rollback have made a restart necessary, which has waited for `rollout-timeout`.
+    /// The kubelet has written a Secret, which any reload loads, and which the gate knows only from the Pod's report.
+    MountedSecret,
+    /// Endpoints or the files of a rollback have made a restart necessary, which has waited for `rollout-timeout`.
     OverdueRestart,
     /// The program ignores a reload, and kubesup cannot detect that.
     UnconfirmedReload,
@@ -34,12 +37,13 @@ pub enum Excuse {
     UndetectedHarm,
     /// No working program tries the edit: the container starts with it, or the program is already failing.
     NoWitness,
-
+    /// A node, a program or the leader has just failed for another reason, and no probe has reported that yet.
+    RecentFault,
     /// A good edit fails for another reason, and a Pod is available without it.
     Coincidence,
     /// The Pod template with which the edit arrived is undone.
     UndoneRelease,
-    /// A restart or a Secret waits for a Pod that stays unavailable.
+    /// A restart, a Secret or the fix for a lost quorum waits for a Pod that stays unavailable.
     UnavailablePeer,
     /// The rollout state is promoted, reset or forged.
     StateOverridden,
@@ -62,18 +66,24 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     ),
     (Excuse::LostCanary, 4, &[OneCanary]),
     (Excuse::OverdueSecret, 3, &[Budget, Floor]),
-    (Excuse::OverdueRestart, 1, &[Floor]),
+    (Excuse::MountedSecret, 3, &[Budget, Floor, TrueSuccess]),
+    (Excuse::OverdueRestart, 8, &[Budget, Floor]),
     (Excuse::UnconfirmedReload, 5, &[RollsBack, UpToDate]),
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
     (Excuse::UndetectedHarm, 14, &[RollsBack, StableWorks]),
     (Excuse::NoWitness, 5, &[RollsBack]),
+    (Excuse::RecentFault, 12, &[TrueSuccess]),
     (Excuse::Coincidence, 12, &[Recovers, ServesGoodEdit]),
     (
         Excuse::UndoneRelease,
         1,
         &[Recovers, ServesGoodEdit, Converges],
     ),
-    (Excuse::UnavailablePeer, 1, &[ServesGoodEdit, UpToDate]),
+    (
+        Excuse::UnavailablePeer,
+        1,
+        &[Recovers, ServesGoodEdit, UpToDate],
+    ),
     (
         Excuse::StateOverridden,
         22,
@@ -101,6 +111,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             NoSecretRollback,
             RollsBack,
             NewPodStarts,
+            TrueSuccess,
         ],
     ),
 ];
@@ -155,6 +166,7 @@ impl World {
                 Budget => self.active().any(|(_, it)| {
                     self.is_disrupted(it) && self.is_fresh(it, it.history.disrupted_at)
                 }),
+                Floor if self.active().any(|(_, it)| self.is_ready_while_leaving(it)) => true,
                 _ => pod.is_some_and(|it| self.is_fresh(it, self.now)),
             },
             Excuse::LostCanary => pod
@@ -163,7 +175,22 @@ impl World {
             Excuse::OverdueSecret => self
                 .active()
                 .any(|(_, pod)| self.is_disrupted(pod) && self.has_overdue_secret(pod)),
-            Excuse::OverdueRestart => pod.is_some_and(|it| self.has_overdue_restart(it)),
+            Excuse::MountedSecret if guarantee == TrueSuccess => {
+                setup.secret == SecretSource::Watch
+                    && pod.is_some_and(|it| {
+                        it.loaded() == Some(latest) && it.history.reported_secret < self.secret()
+                    })
+            }
+            Excuse::MountedSecret => self
+                .active()
+                .any(|(_, pod)| self.is_disrupted(pod) && pod.history.loads_mounted_secret),
+            Excuse::OverdueRestart => {
+                (guarantee == Floor && pod.is_some_and(|it| self.has_overdue_restart(it)))
+                    || self
+                        .active()
+                        .any(|(_, it)| self.is_disrupted(it) && it.history.loads_overdue_backends)
+            }
+            Excuse::RecentFault => pod.is_some_and(|it| self.has_recent_fault(it)),
             // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
             Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
                 self.is_ignored(latest)
@@ -181,7 +208,8 @@ impl World {
             Excuse::UndetectedHarm => targets.iter().any(|it| {
                 let is_detected = matches!(it, Edit::Unready | Edit::Typo | Edit::ReloadOnly)
                     && !self.is_wrongly_passed(*it);
-                !(self.can_return_to(*it) || setup.has_canary && is_detected)
+                !(self.can_return_to(*it)
+                    || setup.has_canary && (is_detected || it.harms_only_leader()))
             }),
             Excuse::StartOnlyEdit => {
                 setup.has_canary
@@ -217,6 +245,12 @@ impl World {
                         .last()
                         .is_some_and(|it| history.edited_at <= it.0)
             }
+            Excuse::UnavailablePeer if guarantee == Recovers => {
+                setup.has_canary
+                    && setup.needs == Needs::Majority
+                    && self.active().any(|(_, it)| it.is_faulty())
+                    && targets.iter().any(|it| !self.is_good(*it))
+            }
             Excuse::UnavailablePeer => {
                 let needs_peers = setup.reload == Reload::Restart || self.secret() > 0;
                 setup.has_canary && needs_peers && self.working().count() < self.spec.replicas
@@ -233,6 +267,11 @@ impl World {
                     }) && guarantee != ServesGoodEdit
                         || history.forged_at.is_some())
             }
+            Excuse::NoAccess if guarantee == TrueSuccess => {
+                let since = self.now.saturating_sub(FAILOVER);
+                self.access == Access::ReadOnly
+                    || history.has(since, |it| it == Change::RestoreAccess)
+            }
             Excuse::NoAccess if guarantee == NoSecretRollback => {
                 self.access == Access::Unreachable && pod.is_some_and(|it| it.program().is_none())
             }
@@ -246,10 +285,33 @@ impl World {
                         .templates
                         .last()
                         .is_some_and(|it| history.recovered_at <= it.0);
-                (!self.spec.is_readable && has_changed)
+                let listed = self.endpoints().filter(|(_, _, terminating)| !terminating);
+                let lacks_pods = guarantee == Floor && listed.count() < self.spec.replicas;
+                (!self.spec.is_readable && (has_changed || lacks_pods))
                     || history.has(history.recovered_at, |it| matches!(it, Change::Access(..)))
             }
         }
+    }
+
+    /// Returns whether the probe has passed although the Pod began a restart while it was unavailable.
+    fn is_ready_while_leaving(&self, pod: &Pod) -> bool {
+        pod.program().is_some_and(|it| it.is_leaving)
+            && pod.is_available()
+            && !self.is_disrupted(pod)
+            && self.is_fresh(pod, self.now)
+    }
+
+    fn has_recent_fault(&self, pod: &Pod) -> bool {
+        if !self.is_current(pod) {
+            let has_exited =
+                pod.loaded().is_none() && self.now <= pod.history.crashed_at + self.setup.probe;
+            return pod.is_lost || (has_exited && self.is_good(self.latest()));
+        }
+        self.history
+            .has(self.now.saturating_sub(FAILOVER), |mut it| {
+                it.pod().is_some() || matches!(it, Change::Outage(_) | Change::Obsolete(_))
+            })
+            && self.now < self.history.led_at + FAILOVER
     }
 
     fn is_coincidence(&self) -> bool {
@@ -280,7 +342,7 @@ impl World {
     /// Returns whether a Pod can have taken its slot before it observed the rolling update.
     fn has_update_just_begun(&self) -> bool {
         // The `check` setting waits until the program has handled the last two signals.
-        let waits = !self.setup.has_package && self.setup.reload == Reload::Signal;
+        let waits = self.setup.has_check_setting() && self.setup.reload == Reload::Signal;
         let delay = self.view_delay() + crate::secs(if waits { 10 } else { 0 });
         self.history
             .updating_since

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use kubesup_settings::Hook;
+
 use super::pod::{Pod, Status};
 use super::program::Role;
 use super::{Change, Edit, Guarantee, Reload, World};
 use crate::secs;
 
 /// The time within which a leader that stops working must be replaced.
-const FAILOVER: Duration = secs(45);
+pub const FAILOVER: Duration = secs(45);
 
 /// How long a leader that has never worked can keep the Lease, because it may be loading its data.
 const FIRST_TIMEOUT: Duration = secs(120);
@@ -118,7 +120,10 @@ impl World {
                 && !pod.loaded().is_some_and(Edit::harms_only_leader)
                 && !self.lacks_data(pod);
             let pod = &mut self.pods[index];
-            if is_intact && let Some(term) = term {
+            if is_intact
+                && self.setup.has_package
+                && let Some(term) = term
+            {
                 pod.position = term;
             }
             pod.history.eligible_since =
@@ -191,9 +196,14 @@ impl World {
         let holds = if has_label {
             pod.history.labeled_term = term;
             // kubesup cannot confirm that a signal has promoted the program.
-            term.is_some() || (has_leader_files && self.setup.reload == Reload::Signal)
+            let is_signaled = self.setup.reload == Reload::Signal;
+            term.is_some()
+                || (has_leader_files && (is_signaled || container.held.contains(&Hook::Run)))
         } else {
-            let stays = has_leader_files && pod.history.eligible_since.is_some();
+            // A demotion begins with its render.
+            let stays = has_leader_files
+                && container.work.is_empty()
+                && pod.history.eligible_since.is_some();
             if !stays {
                 pod.history.labeled_term = None;
             }

@@ -53,7 +53,7 @@ pub enum Guarantee {
     CurrentEndpoints,
     /// Time passes.
     NoBusyLoop,
-    /// In the end, the gate succeeds only if every available Pod has loaded the latest edit and Secret, and a
+    /// The gate succeeds only if every available Pod has loaded the latest edit and Secret, and a
     /// leader is promoted if the group needs one. A reload hook that hides a failed reload is not covered.
     TrueSuccess,
     /// In the end, a new Pod starts although the latest edit prevents startup, and reports that in an Event. An edit
@@ -152,7 +152,7 @@ impl World {
 
     /// Checks that the program may load the content.
     pub(super) fn check_load(&mut self, index: usize, Content { edit, secret, .. }: Content) {
-        let is_unchecked = !self.setup.has_package && self.container(index).has_first_edit;
+        let is_unchecked = self.setup.has_check_setting() && self.container(index).has_first_edit;
         let history = &mut self.pods[index].history;
         let is_recent = history.proven.is_none_or(|it| it == edit)
             || history.offered.iter().any(|it| it.1 == edit);
@@ -160,7 +160,7 @@ impl World {
         self.require(
             Guarantee::RejectedStaysOut,
             Some(index),
-            edit != Edit::Rejected || is_unchecked,
+            !self.is_rejected(edit) || is_unchecked,
         );
         self.require(
             Guarantee::NoSecretRollback,
@@ -194,6 +194,7 @@ impl World {
             return;
         }
         let is_edit = previous.is_none_or(|it| it.edit != edit);
+        self.track_disruption(index, previous.unwrap_or(content));
         let pod = &self.pods[index];
         if !pod.is_available() || !self.works(pod) || pod.loaded() == Some(Edit::Unready) {
             return;
@@ -251,6 +252,11 @@ impl World {
                 serving + budget > self.spec.replicas,
             );
         }
+    }
+
+    /// Returns whether the check of every Pod rejects the edit.
+    pub(super) fn is_rejected(&self, edit: Edit) -> bool {
+        edit == Edit::Rejected || (edit == Edit::RejectedAsLeader && self.setup.has_check_hook())
     }
 
     /// Returns whether the programs ignore the edit without reporting that. It then reaches them all, and harms none.
@@ -360,7 +366,10 @@ impl World {
     /// Returns the guarantees that would be violated if the schedule ended now.
     fn unmet(&self) -> Vec<(Guarantee, Option<usize>)> {
         let (latest, has_canary, gate) = (self.latest(), self.setup.has_canary, self.gate());
-        let is_well = |pod: &Pod| self.has_worked(pod, self.setup.long());
+        let is_well = |pod: &Pod| {
+            self.has_worked(pod, self.setup.long())
+                && !pod.loaded().is_some_and(Edit::harms_only_leader)
+        };
         let is_whole = !self.is_updating() && self.active().all(|it| is_well(it.1));
         let current = || {
             self.active()
@@ -369,17 +378,9 @@ impl World {
         let has_good_past =
             |pod: &Pod| pod.history.targets.iter().any(|it| self.can_return_to(*it));
         let mut unmet = Vec::new();
-        let is_hidden = self.setup.reload == Reload::Blind && self.is_ignored(latest);
-        for (index, pod) in self.active().filter(|(_, pod)| pod.is_available()) {
-            let is_current = pod.loaded() == Some(latest)
-                && pod
-                    .program()
-                    .is_some_and(|it| it.content.secret == self.secret());
-            let is_led = !self.setup.has_leader || self.leader().is_some();
-            let is_true = is_led && (is_current || is_hidden);
-            if gate == RolloutPhase::Complete && !is_true {
-                unmet.push((Guarantee::TrueSuccess, Some(index)));
-            }
+        if gate == RolloutPhase::Complete {
+            let pods = self.unfinished().into_iter();
+            unmet.extend(pods.map(|index| (Guarantee::TrueSuccess, Some(index))));
         }
         unmet.extend(
             self.is_leader_changing()

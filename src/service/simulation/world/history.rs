@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::pod::{Pod, Status};
 use super::program::{Content, Template};
-use super::{Access, Change, Edit, Excuse, Guarantee, Setup, World};
+use super::{Access, Change, Edit, Excuse, Guarantee, Reload, SecretSource, Setup, World};
 use crate::secs;
 
 #[derive(Default)]
@@ -15,6 +15,8 @@ pub struct History {
     pub changes: Vec<(Duration, Change)>,
     /// When the content of the ConfigMap last changed.
     pub edited_at: Duration,
+    /// The content before that, and when it was set.
+    previous_edit: Option<(Edit, Duration)>,
     pub requested_at: Duration,
     /// When a member last acquired the Lease, and the last time at which the group had an intact leader.
     pub elected_at: Duration,
@@ -100,12 +102,18 @@ pub struct PodHistory {
     /// The version of the Secret that the program last loaded, and its version before the last disruption.
     pub secret: usize,
     pub secret_before: usize,
+    /// The version of the mounted Secret when the member last wrote the rollout state.
+    pub reported_secret: usize,
     pub disrupted_at: Duration,
     pub disrupted_until: Duration,
     /// How often a bad edit has replaced a working one since the last change.
     pub setbacks: u32,
     /// Whether the last reload or restart only changed the role.
     pub is_changing_role: bool,
+    /// Whether it was for endpoints or a role, and also loaded a Secret from the kubelet's volume.
+    pub loads_mounted_secret: bool,
+    /// Whether it was for endpoints that had waited for `rollout-timeout`.
+    pub loads_overdue_backends: bool,
     /// When the program or its container last crashed, or [`Edit::SlowlyHarmful`] took effect.
     pub crashed_at: Duration,
     /// Since when the program has been intact, and the Pod has been able to acquire the Lease.
@@ -145,7 +153,16 @@ impl World {
     pub(super) fn track_edit(&mut self, edit: Edit) {
         self.history.pending.push(edit);
         if edit != self.latest() {
-            self.history.edited_at = self.now;
+            let replaced = (self.latest(), self.history.edited_at);
+            self.history.edited_at = match self.history.previous_edit.replace(replaced) {
+                // The members can miss an edit that is reverted immediately.
+                Some((previous, at))
+                    if previous == edit && self.now < replaced.1 + self.view_delay() =>
+                {
+                    at
+                }
+                _ => self.now,
+            };
             self.allow_canary(edit);
         }
     }
@@ -188,6 +205,23 @@ impl World {
         if !self.setup.has_cache {
             let history = &mut self.pods[index].history;
             (history.proven, history.spell, history.targets) = (None, None, BTreeSet::new());
+        }
+    }
+
+    /// Records the reasons for which a reload or a restart can lack a slot. `previous` is the last announced content.
+    pub(super) fn track_disruption(&mut self, index: usize, previous: Content) {
+        let pod = &mut self.pods[index];
+        let container = pod.container.as_ref().unwrap();
+        let (next, has_new_backends) = (container.disk.unwrap(), container.has_new_backends());
+        pod.history.loads_mounted_secret = self.setup.secret == SecretSource::Watch
+            && previous.edit == next.edit
+            && previous.secret != next.secret
+            && (has_new_backends || previous.role != next.role);
+        pod.history.loads_overdue_backends =
+            has_new_backends && container.backends_written_at + self.setup.timeout <= self.now;
+        // A Pod that keeps restarting for its endpoints cannot pass a stability window.
+        if has_new_backends && self.setup.reload == Reload::Restart && previous.edit == next.edit {
+            self.history.failed_at.insert(next.edit, self.now);
         }
     }
 
@@ -234,7 +268,7 @@ impl World {
                 history.targets.insert(edit);
                 self.history.targets.insert(edit);
             }
-            if since + setup.long() <= now && loaded == Some(edit) {
+            if since + setup.long() <= now && loaded == Some(edit) && !edit.harms_only_leader() {
                 (history.proven, history.has_suffered) = (Some(edit), false);
                 history.targets.retain(|it| *it == edit);
                 // A retry of the previous edit can be under way when the next one arrives.

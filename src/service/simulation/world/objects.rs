@@ -36,6 +36,10 @@ fn package(setup: Setup) -> Package {
             .config
             .insert("backends".into(), source(super::binds::TEMPLATE));
     }
+    if setup.has_leader {
+        let role = "{{#if kube.leader}}{{svc.me.leader}} {{kube.leader.term}}{{/if}}";
+        package.config.insert("role".into(), source(role));
+    }
     if !setup.has_package {
         return package;
     }
@@ -48,8 +52,6 @@ fn package(setup: Setup) -> Package {
             .insert("members".into(), source("{{len svc.members}}"));
     }
     if setup.has_leader {
-        let role = "{{#if kube.leader}}{{svc.me.leader}} {{kube.leader.term}}{{/if}}";
-        package.config.insert("role".into(), source(role));
         package
             .hooks
             .insert(Hook::Suitability, source("#!/bin/sh\n"));
@@ -57,7 +59,7 @@ fn package(setup: Setup) -> Package {
     package
         .hooks
         .insert(Hook::HealthCheck, source("#!/bin/sh\n"));
-    if setup.has_check {
+    if setup.has_check_hook() {
         package.hooks.insert(Hook::Check, source("#!/bin/sh\n"));
     }
     package
@@ -116,15 +118,15 @@ fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
     if setup.has_binds {
         set("bind", "api:api,admin:admin");
     }
+    if setup.has_check_setting() {
+        set("check", "check");
+    }
     set("service", PEER_SERVICE);
     let mut files = Vec::new();
     if setup.has_package {
         set("config", NAMES[template.name]);
     } else {
         files.push(NAMES[template.name]);
-        if setup.has_check {
-            set("check", "check");
-        }
         if setup.has_health_check {
             set("health-check", "exec:health");
         }

@@ -133,7 +133,7 @@ impl World {
             is_lost: false,
             is_isolated: false,
             // The last Pod of a new group becomes its first leader.
-            position: (self.pods.len() + 1 == self.setup.replicas).into(),
+            position: (self.setup.has_package && self.pods.len() + 1 == self.setup.replicas).into(),
             stalled_until: Default::default(),
             cache: Cache::default(),
             history: PodHistory::default(),

@@ -17,6 +17,11 @@ pub struct Content {
 }
 
 impl Content {
+    /// Returns whether a program exits with these files, although it works as a follower.
+    pub fn crashes_leader(self) -> bool {
+        self.leads_with(Edit::CrashesLeader) || self.leads_with(Edit::RejectedAsLeader)
+    }
+
     /// Returns whether these are the leader's files with this edit.
     pub fn leads_with(self, edit: Edit) -> bool {
         self.edit == edit && matches!(self.role, Role::Leader(_))
@@ -96,6 +101,8 @@ pub enum Edit {
     HangsLeader,
     /// A program exits when it loads the leader's files. Followers work, and the check passes it.
     CrashesLeader,
+    /// As `CrashesLeader`, but the check rejects the leader's files.
+    RejectedAsLeader,
     /// The check rejects it.
     Rejected,
     /// A start exits, a confirming reload fails, and a signal has no effect.
@@ -119,6 +126,7 @@ static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::ne
         WrongPort,
         HangsLeader,
         CrashesLeader,
+        RejectedAsLeader,
         Rejected,
         Typo,
         Unhealthy,
@@ -169,7 +177,10 @@ impl Edit {
 
     /// Returns whether only a promoted program fails with the edit.
     pub fn harms_only_leader(self) -> bool {
-        matches!(self, Edit::HangsLeader | Edit::CrashesLeader)
+        matches!(
+            self,
+            Edit::HangsLeader | Edit::CrashesLeader | Edit::RejectedAsLeader
+        )
     }
 
     /// Returns whether no program passes the stability window with the edit.
