@@ -15,7 +15,6 @@ mod properties;
 mod rejected_bind;
 mod rejected_edit;
 mod rollback;
-mod rollout;
 mod slow_disk;
 mod tables;
 mod watched_files;
@@ -34,6 +33,24 @@ use crate::test_support::simulator::{CONFIG, Simulator, held, released};
 use crate::test_support::{clocks, simulator};
 
 const S: Duration = Duration::from_secs(1);
+
+#[test]
+fn parallel_local_mode_and_tasks_make_no_rollout_requests() {
+    let canary = [(Key::Service, "db"), (Key::Rollout, "canary")];
+    let task = [canary[0], canary[1], (Key::Once, "true")];
+    for (flags, is_local) in [(&canary[..1], false), (&canary, true), (&task, false)] {
+        let mut simulator = Simulator::new(flags);
+        if is_local {
+            simulator.service.election_mode = ElectionMode::Standalone;
+        }
+        simulator.see_pod(json!({}));
+        simulator.see_config("a");
+        assert_eq!(
+            (simulator.started, simulator.rollout),
+            (vec![Hook::Run], Vec::new())
+        );
+    }
+}
 
 #[test]
 fn program_starts_immediately_after_sync() {

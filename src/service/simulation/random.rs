@@ -51,6 +51,7 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         // A chart has a volume for kubesup.
         has_cache: !has_package || rng.u8(..4) != 0,
         needs: Needs::Nothing,
+        annotations: &[],
         has_leader: false,
         has_binds: false,
         probe: secs(rng.choice([1, 1, 5]).unwrap()),

@@ -1,11 +1,15 @@
-//! Runs fixed schedules with the default timeouts.
+//! Runs fixed schedules.
 
 mod binds;
 mod charts;
 mod evidence;
 mod faults;
 mod groups;
+mod leaders;
+mod programs;
 mod regressions;
+mod reloads;
+mod reports;
 mod reverts;
 mod rules;
 

@@ -17,6 +17,7 @@ mod log;
 pub mod objects;
 mod pod;
 mod program;
+mod quirks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub use group::Needs;
 pub use guarantees::Guarantee;
 pub use pod::{ProbeTarget, pod_name};
 pub use program::{Edit, Image, Reload, SecretSource};
+pub use quirks::Quirk;
 
 use self::controller::{Spec, Step};
 use self::history::History;
@@ -81,6 +83,8 @@ pub struct Setup {
     /// Whether the cache survives a container restart.
     pub has_cache: bool,
     pub needs: Needs,
+    /// Additional settings. With `reconfigure: none`, the program watches its files.
+    pub annotations: &'static [(&'static str, &'static str)],
     /// The delay of the readiness probe.
     pub probe: Duration,
     /// The shortest delay of a message to or from the API server.
@@ -139,6 +143,7 @@ pub const SETUP: Setup = Setup {
     probe_target: ProbeTarget::Kubesup,
     has_cache: true,
     needs: Needs::Nothing,
+    annotations: &[],
     probe: secs(1),
     latency: Duration::from_millis(5),
     write_time: Duration::ZERO,
@@ -171,6 +176,8 @@ pub enum Task {
     Exit(usize),
     /// A harmful edit takes effect.
     Harm(usize),
+    /// The program exits because of a [`Quirk`].
+    QuirkExit(usize),
     Probe(usize),
     Start(usize),
     Stop(usize),
@@ -405,6 +412,7 @@ impl World {
                 continue;
             };
             add(self.harm_at(pod), Task::Harm(index));
+            add(self.quirk_exit_at(pod), Task::QuirkExit(index));
             add(
                 container.lease_messages.front().map(|it| it.0),
                 Task::Lease(index),
@@ -486,6 +494,7 @@ impl World {
                 self.pods[index].history.crashed_at = at;
             }
             Task::Harm(index) => self.crash(index, 137, "OOMKilled"),
+            Task::QuirkExit(index) => self.change(Change::Exit(index)),
             Task::Probe(index) => self.flip_readiness(index),
             Task::Start(index) => self.start_container(index),
             Task::Stop(index) => self.remove_pod(index),

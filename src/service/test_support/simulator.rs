@@ -59,7 +59,7 @@ pub struct Simulator {
     pub acks_lease_writes: bool,
     /// The Lease requests.
     pub lease: Vec<LeaseRequest>,
-    /// The rollout requests that the test has not handled yet.
+    /// The rollout requests.
     pub rollout: Vec<RolloutRequest>,
     version: u64,
     pub exit: Option<i32>,
@@ -118,11 +118,6 @@ impl Simulator {
 
     /// Creates a service named `db` that has received no updates.
     pub fn of(package: Package, given: &[(Key, &str)]) -> Simulator {
-        Simulator::in_pod("db-0", package, given)
-    }
-
-    /// Like [`Simulator::of`], in the Pod with this name.
-    pub fn in_pod(pod: &str, package: Package, given: &[(Key, &str)]) -> Simulator {
         let name = Layer::new(Origin::Flag).with(Key::Name, "db");
         let flags = given
             .iter()
@@ -133,7 +128,7 @@ impl Simulator {
         };
         let identity = PodIdentity {
             namespace: "shop".into(),
-            pod_name: pod.into(),
+            pod_name: "db-0".into(),
             ..PodIdentity::default()
         };
         let settings = resolve(&layers, None).expect("settings");

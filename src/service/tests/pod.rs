@@ -85,12 +85,6 @@ impl Content {
 )]
 pub struct Pod {
     pub simulator: Simulator,
-    pub name: String,
-    pub uid: String,
-    /// The endpoints of a group whose members coordinate. They replace `peers`.
-    pub endpoints: Option<Vec<Value>>,
-    /// The container's readiness probe, and the kubelet's verdict.
-    pub probe: (Value, bool),
     reloads: bool,
     flags: Vec<(Key, &'static str)>,
     /// The objects in the cluster.
@@ -108,11 +102,6 @@ pub struct Pod {
     pub outage: Option<Outage>,
     /// A greeting that has become harmful, so that the program exits with it.
     pub crashes_with: Option<String>,
-    /// A version of the Secret with which the program exits.
-    pub crashes_with_secret: Option<u32>,
-    /// A greeting with which the program can start, but which makes it exit a second after a reload.
-    pub breaks_reload: Option<String>,
-    exits_at: Option<Duration>,
     /// A greeting with which the program can start, but which it silently ignores in a reload.
     pub refuses_reload: Option<String>,
     /// When the program last accepted a reload.
@@ -141,10 +130,6 @@ impl Pod {
         };
         Pod {
             simulator: Simulator::new(&[]),
-            name: "db-0".into(),
-            uid: "u-0".into(),
-            endpoints: None,
-            probe: (Value::Null, true),
             reloads,
             flags: [&[(Key::Service, "db")], method, flags].concat(),
             greeting: "Good-0".into(),
@@ -158,9 +143,6 @@ impl Pod {
             is_api_down: false,
             outage: None,
             crashes_with: None,
-            crashes_with_secret: None,
-            breaks_reload: None,
-            exits_at: None,
             refuses_reload: None,
             reloaded_at: None,
             watches_files: false,
@@ -202,11 +184,8 @@ impl Pod {
         package
             .hooks
             .retain(|hook, _| self.reloads || *hook != Hook::Reconfigure);
-        let simulator = Simulator::in_pod(&self.name, package, &self.flags);
+        let simulator = Simulator::of(package, &self.flags);
         let before = std::mem::replace(&mut self.simulator, simulator);
-        if self.endpoints.is_some() {
-            self.simulator.service.drains = DrainMode::Yes;
-        }
         self.simulator.program.lease = held("db-1/db/u-1/x", before.program.lease.term + 1);
         (self.loaded, self.handled, self.is_checking) = (None, [0; 3], false);
         self.containers += 1;
@@ -237,14 +216,13 @@ impl Pod {
         let annotations = json!({"kubesup.dev/config": "c, other", "kubesup.dev/files": format!("secret/{}", self.secret_name)});
         let last = json!({"terminated": {"exitCode": if self.was_killed { 137 } else { 1 }}});
         let pod = json!({
-            "metadata": {"name": self.name, "namespace": "shop", "uid": self.uid, "annotations": annotations},
-            "spec": {"containers": [{"name": "db", "image": self.image, "readinessProbe": self.probe.0}]},
-            "status": {"podIP": "10.0.0.1", "containerStatuses": [{"name": "db", "lastState": last, "ready": self.probe.1}]},
+            "metadata": {"name": "db-0", "namespace": "shop", "uid": "u-0", "annotations": annotations},
+            "spec": {"containers": [{"name": "db", "image": self.image}]},
+            "status": {"podIP": "10.0.0.1", "containerStatuses": [{"name": "db", "lastState": last, "ready": true}]},
         });
         let endpoints: Vec<Value> = (1..=self.peers)
             .map(|peer| json!({"addresses": [format!("10.0.1.{peer}")]}))
             .collect();
-        let endpoints = self.endpoints.clone().unwrap_or(endpoints);
         let slice =
             json!({"metadata": {"name": "db-x"}, "addressType": "IPv4", "endpoints": endpoints});
         let quote = if self.greeting.starts_with("Invalid") {
@@ -332,8 +310,6 @@ impl Pod {
                 || loaded.is(Edit::Unloadable)
                 || self.outage == Some(Outage::Exits)
                 || self.crashes_with.as_ref() == Some(&loaded.greeting)
-                || self.crashes_with_secret == Some(loaded.secret)
-                || self.exits_at.is_some_and(|at| at <= self.simulator.now)
         });
         if is_running(self, Hook::Run) && (is_stopped || exits) {
             self.simulator.end(Hook::Run, i32::from(!is_stopped));
@@ -384,11 +360,6 @@ impl Pod {
         if !self.watches_files || self.loaded.as_ref() != Some(&content) {
             self.reloaded_at = Some(self.simulator.now);
         }
-        if self.breaks_reload.as_ref() == Some(&content.greeting)
-            && self.running() != content.greeting
-        {
-            self.exits_at = Some(self.simulator.now + Duration::from_secs(1));
-        }
         self.loaded = Some(content);
     }
 
@@ -397,7 +368,7 @@ impl Pod {
         for writes in &starts[std::mem::replace(&mut self.handled[1], starts.len())..] {
             let content = Content::of(&self.simulator.writes[writes - 1]);
             self.starts.push(content.clone());
-            (self.loaded, self.exits_at) = (Some(content), None);
+            self.loaded = Some(content);
         }
         if !self.simulator.program.running.contains(&Hook::Run) {
             self.loaded = None;

@@ -343,8 +343,14 @@ impl World {
         container.report(Event::Started { job, pid: 2 });
         match job {
             Hook::Run => self.start_program(index),
-            Hook::Reconfigure => self.begin_reload(index),
+            Hook::Reconfigure => {
+                self.log
+                    .record(self.now, index, format_args!("gets a reload request"));
+                self.container(index).is_reloading = true;
+                self.begin_reload(index);
+            }
             Hook::HealthCheck | Hook::Suitability if self.pods[index].is_hung() => {}
+            Hook::HealthCheck if self.pods[index].warns() => self.end_health_check(index, 1),
             Hook::HealthCheck => self.check_health(index),
             Hook::Suitability => self.end_suitability(index, 0),
             _ => panic!("the package has no hook {job:?}"),
@@ -391,7 +397,7 @@ impl World {
     fn end_health_check(&mut self, index: usize, code: i32) {
         let container = self.container(index);
         if let Some(program) = &mut container.program {
-            program.has_passed_last_check = code == 0;
+            program.has_passed_last_check = code <= 1;
             if code == 0 {
                 program.passed_as = program.content.role;
                 program.has_been_healthy = true;
@@ -413,6 +419,7 @@ impl World {
         let (up_at, content) = (self.now + STARTUP, self.container(index).disk.unwrap());
         self.log
             .record(self.now, index, format_args!("starts with {content:?}"));
+        self.log.starts.push((index, content.edit));
         self.check_start(index, content);
         self.container(index).program = Some(Program {
             content,
@@ -446,11 +453,10 @@ impl World {
     }
 
     /// Requests a reload, which a starting program performs after its startup.
-    fn begin_reload(&mut self, index: usize) {
+    pub(super) fn begin_reload(&mut self, index: usize) {
         self.check_disruption(index, Disruption::Reload);
         let (now, is_signal) = (self.now, self.setup.reload == Reload::Signal);
         let container = self.container(index);
-        container.is_reloading = true;
         let Some(program) = &mut container.program else {
             return container.end_reload(1);
         };
@@ -493,6 +499,9 @@ impl World {
         self.container(index).end_reload(fails.into());
         if !program.is_leaving {
             self.end_disruption(index);
+        }
+        if !is_refused {
+            self.confirm_reload(index);
         }
         self.run_service(index);
     }

@@ -7,7 +7,7 @@ use kubesup_settings::Hook;
 
 use super::container::{Container, ended};
 use super::program::Content;
-use super::{Edit, World, binds};
+use super::{Edit, Quirk, World, binds};
 
 /// A step of an update. A service runs one of each kind at a time.
 pub enum Work {
@@ -66,6 +66,12 @@ impl World {
     pub(super) fn begin_work(&mut self, index: usize, work: Work) {
         let duration = match work {
             Work::Render(_) | Work::Write(_) => self.setup.write_time,
+            Work::Check(_)
+                if self.pods[index].quirk == Some(Quirk::HangsCheck)
+                    && self.latest() == Edit::New =>
+            {
+                crate::secs(3600)
+            }
             Work::Check(_) => self.setup.check_time,
         };
         if duration == Duration::ZERO {
@@ -113,6 +119,7 @@ impl World {
         self.check_files(index, content.edit);
         self.log.steps += 1;
         self.container(index).disk = Some(content);
+        self.notice_files(index);
         Input::Written(Ok(WriteReport::default()))
     }
 }

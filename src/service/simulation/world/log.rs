@@ -20,6 +20,8 @@ pub struct Log {
     pub last_sender: Option<(usize, usize)>,
     /// Each Pod whose files changed to an edit, or whose check rejected an edit.
     pub selections: Vec<(usize, Edit)>,
+    /// Each Pod that started its program, and the edit.
+    pub starts: Vec<(usize, Edit)>,
     /// Each Pod that restarted a healthy program.
     pub restarts: Vec<usize>,
     /// The number of writes that were sent, including those that conflicted or failed.
@@ -41,6 +43,11 @@ impl Log {
     pub fn selectors(&self, edit: Edit) -> Vec<usize> {
         let selections = self.selections.iter().filter(|it| it.1 == edit);
         selections.map(|it| it.0).collect()
+    }
+
+    /// Returns how often the timeline contains the text.
+    pub fn count(&self, text: &str) -> usize {
+        self.timeline.as_ref().unwrap().matches(text).count()
     }
 
     pub fn reasons(&self) -> Vec<&str> {

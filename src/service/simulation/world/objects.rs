@@ -139,6 +139,9 @@ fn annotations(setup: Setup, template: Template) -> BTreeMap<String, String> {
     if !files.is_empty() {
         set("files", &files.join(","));
     }
+    for (key, value) in setup.annotations {
+        set(key, value);
+    }
     all
 }
 

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use kubesup_lifecycle::{Drained, Event};
 use kubesup_rollout::{Peer, PodId, Request};
-use kubesup_service::Input;
+use kubesup_service::{Input, Service};
 
 use super::api::Call;
 use super::container::{Cache, Container};
 use super::history::PodHistory;
 use super::program::{Edit, Program, Template};
-use super::{CHANNELS, Channel, Image, World, objects};
+use super::{CHANNELS, Channel, Image, Quirk, World, objects};
 use crate::secs;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +55,7 @@ pub struct Pod {
     pub is_crashing: bool,
     /// Whether the check fails with any edit, as if it read a bad copy that a previous container has left.
     pub fails_check: bool,
+    pub quirk: Option<Quirk>,
     pub is_lost: bool,
     /// Whether the Pod cannot reach the Lease.
     pub is_isolated: bool,
@@ -130,6 +131,7 @@ impl World {
             is_broken: false,
             is_crashing: false,
             fails_check: false,
+            quirk: None,
             is_lost: false,
             is_isolated: false,
             // The last Pod of a new group becomes its first leader.
@@ -142,6 +144,10 @@ impl World {
 
     pub fn container(&mut self, index: usize) -> &mut Container {
         self.pods[index].container.as_mut().unwrap()
+    }
+
+    pub fn service(&self, index: usize) -> &Service {
+        &self.pods[index].container.as_ref().unwrap().service
     }
 
     /// Returns the rollout errors in the Pod's status.

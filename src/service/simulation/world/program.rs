@@ -105,6 +105,8 @@ pub enum Edit {
     RejectedAsLeader,
     /// The check rejects it.
     Rejected,
+    /// The document does not parse.
+    Invalid,
     /// A start exits, a confirming reload fails, and a signal has no effect.
     Typo,
     Unhealthy,
@@ -128,6 +130,7 @@ static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::ne
         CrashesLeader,
         RejectedAsLeader,
         Rejected,
+        Invalid,
         Typo,
         Unhealthy,
         Unready,
@@ -137,6 +140,7 @@ static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::ne
     for edit in good.into_iter().chain(bad) {
         let value = match edit {
             Huge => format!("edit = 'Huge' #{}", "x".repeat(MAX_STORED_BYTES - 21)),
+            Invalid => "edit = Invalid".to_owned(),
             _ => format!("edit = '{edit:?}'"),
         };
         for (index, name) in NAMES.iter().enumerate() {

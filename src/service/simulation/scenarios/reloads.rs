@@ -1,0 +1,149 @@
+//! Tests rollouts to programs that reload after a signal or watch their files, with and without `reconfigure-confirm`.
+
+use kubesup_rollout::MaxUnavailable::Count;
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Unconfirmed};
+
+use super::programs::{QUICK, finish};
+use crate::world::Edit::{New, Old, Rejected, StartOnly};
+use crate::world::{Change, Quirk, Reload, Setup, World};
+
+const SIGNALED: Setup = Setup {
+    reload: Reload::Signal,
+    ..QUICK
+};
+const WATCHING: Setup = Setup {
+    annotations: &[("reconfigure", "none")],
+    ..SIGNALED
+};
+
+const CONFIRM: (&str, &str) = ("reconfigure-confirm", "workers");
+const TIMEOUT: (&str, &str) = ("reconfigure-timeout", "30s");
+const CONFIRMED: [Setup; 2] = [
+    Setup {
+        annotations: &[CONFIRM, TIMEOUT],
+        ..SIGNALED
+    },
+    Setup {
+        annotations: &[CONFIRM, TIMEOUT, ("reconfigure", "none")],
+        ..SIGNALED
+    },
+];
+
+#[test]
+fn unconfirmed_reload_is_stable_after_container_restart() {
+    for (replicas, setup, signals) in [(1, SIGNALED, 1), (3, SIGNALED, 3), (3, WATCHING, 0)] {
+        let mut world = World::new(Setup { replicas, ..setup });
+        world.change(Change::Edit(New));
+        finish(&mut world, Unconfirmed, New);
+        assert_eq!(world.log.starts, []);
+        assert_eq!(world.log.count("gets a reload request"), signals);
+        assert_ne!(world.group().stable, world.group().target);
+        world.change(Change::Crash(0));
+        world.within(60, |it| it.group().stable == it.group().target);
+        finish(
+            &mut world,
+            if replicas == 1 { Complete } else { Unconfirmed },
+            New,
+        );
+    }
+}
+
+#[test]
+fn edit_that_breaks_only_reload_stops_one_program() {
+    for budget in [Count(1), Count(3)] {
+        let mut world = World::new(Setup {
+            replicas: 5,
+            budget,
+            ..SIGNALED
+        });
+        world.set_quirk(Some(Quirk::ExitsAfterReload));
+        world.change(Change::Edit(New));
+        finish(&mut world, Failed, Old);
+        assert_eq!(world.log.selectors(New), [4]);
+        assert_eq!(world.log.fewest_working, Some(4));
+        assert_eq!(world.log.starts, [(4, Old)]);
+    }
+}
+
+#[test]
+fn edit_that_breaks_watching_program_stops_at_that_member() {
+    let mut world = World::new(Setup {
+        replicas: 4,
+        ..WATCHING
+    });
+    world.set_quirk(Some(Quirk::ExitsAfterReload));
+    world.pods[3].quirk = None;
+    world.change(Change::Edit(New));
+    finish(&mut world, Failed, Old);
+    assert_eq!(world.log.selectors(New), [3, 2]);
+}
+
+#[test]
+fn revert_does_not_wait_for_unavailable_member() {
+    let mut world = World::new(SIGNALED);
+    world.change(Change::Edit(New));
+    world.within(10, |it| it.pods[2].loaded() == Some(New));
+    world.run(2);
+    world.change(Change::Break(0));
+    world.within(5, |it| !it.pods[0].is_available());
+    world.change(Change::Edit(Old));
+    world.run(10);
+    assert!(world.pods.iter().all(|it| it.loaded() == Some(Old)));
+    assert_eq!(world.log.fewest_working, Some(2));
+}
+
+#[test]
+fn revert_of_rejected_edit_restarts_nothing() {
+    let mut world = World::new(SIGNALED);
+    world.change(Change::Edit(Rejected));
+    finish(&mut world, Failed, Old);
+    world.change(Change::Edit(Old));
+    finish(&mut world, Complete, Old);
+    assert_eq!(world.log.starts, []);
+}
+
+#[test]
+fn confirmed_edit_restarts_no_member() {
+    for setup in CONFIRMED {
+        let mut world = World::new(setup);
+        world.change(Change::Edit(New));
+        finish(&mut world, Complete, New);
+        assert_eq!(world.log.starts, []);
+        for pod in 0..3 {
+            let snapshot = world.service(pod).snapshot();
+            let states = snapshot.revision_states();
+            assert_eq!(states.applied.unwrap().id, states.latest.unwrap().id);
+        }
+    }
+}
+
+#[test]
+fn one_missing_confirmation_fails_edit_on_canary() {
+    for setup in CONFIRMED {
+        let mut world = World::new(setup);
+        world.change(Change::Edit(StartOnly));
+        finish(&mut world, Failed, Old);
+        assert_eq!(world.log.selectors(StartOnly), [2]);
+        let message = "the program did not confirm the reload: waited 30s for a new worker process";
+        assert_eq!(world.group().failure().unwrap().reason, message);
+        assert_eq!(world.log.count(&format!("log: {message}")), 1);
+        assert_eq!(world.log.starts, []);
+    }
+}
+
+#[test]
+fn health_restart_does_not_preempt_rollback() {
+    let mut world = World::new(Setup {
+        annotations: &[CONFIRM, TIMEOUT, ("on-health-failure", "restart")],
+        ..SIGNALED
+    });
+    world.change(Change::Edit(StartOnly));
+    let is_waiting = |world: &World| world.service(2).awaited_confirmation().is_some();
+    world.within(10, is_waiting);
+    // The program fails a health check just before it confirms the reload.
+    world.change(Change::Break(2));
+    world.within(10, |it| it.log.count("health is CRITICAL") > 0);
+    assert!(is_waiting(&world));
+    world.confirm_reload(2);
+    world.within(10, |it| it.gate() == Failed);
+}
