@@ -78,7 +78,7 @@ fn health_restart_waits_for_all_descendants() {
     let package = package(&format!("{WORKER}exec sleep 1000\n"));
     package.write(
         "hooks/health-check",
-        "#!/bin/sh\nmkdir {{pkg.svc_var_path}}/passed-once || exit 2\n",
+        "#!/bin/sh\nmkdir {{pkg.svc_var_path}}/passed-once 2>/dev/null || exit 2\n",
     );
     let kubesup = kubesup(&package)
         .flag("--on-health-failure", "restart")
