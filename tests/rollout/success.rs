@@ -530,3 +530,30 @@ fn edit_that_hangs_each_new_leader_is_rolled_back() {
     group.settle("Failed", "old");
     assert_outcome(&group.wait("1m"), 1, "the program failed as the leader");
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wrong_fix_rolls_back_past_edit_that_hangs_leader() {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/topology"] = json!("leader");
+    group.grant(ALL_VERBS);
+    group.extend_hook("run", "echo {{svc.me.leader}}-{{cfg.greeting}}");
+    group.extend_hook(
+        "health-check",
+        "test {{svc.me.leader}}-{{cfg.greeting}} != true-new || exit 2",
+    );
+    group.annotations["kubesup.dev/health-check-threshold"] = json!("3");
+    group.annotations["kubesup.dev/stability-window"] = json!("5s");
+    group.start(2);
+    let old = group.latest.clone();
+    group.edit("new");
+    let new = group.latest.clone();
+    group.until("every member has the edit", Group::state, |state| {
+        let mut rows = state["rows"].as_array().into_iter().flatten();
+        rows.all(|it| it["row"]["revision"] == new && it["row"]["slot"].is_null())
+    });
+    group.edit("refused");
+    assert_outcome(&group.wait("3m"), 1, "check hook");
+    assert_eq!(group.state()["stable"], old);
+    group.settle("Failed", "old");
+}
