@@ -183,7 +183,7 @@ fn rendered(snapshot: &Snapshot) -> Vec<String> {
         return vec!["waiting for binds before rendering".to_owned()];
     }
     match (&snapshot.config, snapshot.config_errors.is_empty()) {
-        (Some(_), _) => Vec::new(),
+        (Some(_), _) => truncate::lines(&snapshot.first_check_errors),
         (None, true) if snapshot.checking => {
             vec!["the check is validating the first configuration".to_owned()]
         }

@@ -214,8 +214,12 @@ pub(crate) struct LoadError {
 
 impl fmt::Display for LoadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names_role =
+            matches!(&self.cause, RevisionError::Rejected(UpdateError::Check(it)) if it.is_leader);
         match self.secrets.as_slice() {
-            [] if self.is_leader => write!(f, "cannot update the leader's files: {}", self.cause),
+            [] if self.is_leader && !names_role => {
+                write!(f, "cannot update the leader's files: {}", self.cause)
+            }
             [] => write!(f, "cannot update the files: {}", self.cause),
             secrets => write!(
                 f,

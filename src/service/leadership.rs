@@ -295,9 +295,9 @@ impl Leadership {
         self.failures += 1;
     }
 
-    /// Records whether the member has files with which it can lead, which a candidate requires.
-    pub fn set_rendered(&mut self, rendered: bool) {
-        self.rendered = rendered;
+    /// Records that files were rendered, which a candidate requires.
+    pub fn record_render(&mut self) {
+        self.rendered = true;
     }
 
     /// Records the source of the observed inputs.

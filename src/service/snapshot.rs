@@ -54,6 +54,8 @@ pub struct Snapshot {
     pub missing_members: Option<String>,
     /// Whether the `check` hook is validating an update.
     pub checking: bool,
+    /// Why the `check` hook prevents the first start, although the files are on disk, one line each.
+    pub first_check_errors: Vec<String>,
     /// Why the latest revision was rejected or has failed, or why the cluster state is not written, one line each.
     pub config_errors: Vec<String>,
     /// The details of the `config_errors` that describe a rollback or a failed rollout.
@@ -140,6 +142,7 @@ impl Snapshot {
             && self.waiting_for_binds == other.waiting_for_binds
             && self.missing_members == other.missing_members
             && self.checking == other.checking
+            && self.first_check_errors == other.first_check_errors
             && self.pending == other.pending
             && self.waiting == other.waiting
     }

@@ -90,7 +90,7 @@ impl Layers {
         let table = parse(Format::Toml, &source.text).or_else(|as_toml| {
             parse(Format::Json, &source.text).map_err(|as_json| LayerError {
                 origin: source.origin.clone(),
-                position: None,
+                position: as_toml.position.filter(|_| sensitivity == Sensitivity::Secret),
                 reason: match sensitivity {
                     Sensitivity::Public => format!(
                         "the value is neither TOML ({}) nor JSON ({})",
@@ -98,7 +98,8 @@ impl Layers {
                         with_position(&as_json)
                     ),
                     Sensitivity::Secret => {
-                        "the value is neither TOML nor JSON (details are hidden for Secrets)"
+                        "the value is neither TOML nor JSON (details are hidden for Secrets); fix the Secret that \
+                         sets the variable"
                             .to_owned()
                     }
                 },

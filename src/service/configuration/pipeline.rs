@@ -519,9 +519,11 @@ impl Configuration {
             LeaderWait::Awaited
         });
         // Rollbacks and edits after the first start do not wait for a leader, because they may be required to elect
-        // one. A terminating Pod no longer follows the election.
+        // one. Neither does a deferred check, without which the member is no candidate. A terminating Pod no longer
+        // follows the election.
         let delivered = self.delivered.as_ref();
         has_leader
+            || self.startup.first_check() == FirstCheck::Required
             || update.purpose == Purpose::Terminating
             || delivered.is_some_and(|it| !it.revision.has_same_content(&update.revision))
     }

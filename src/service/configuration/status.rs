@@ -15,6 +15,7 @@ use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 use super::message::Facts;
 use super::revisions::Revision;
 use super::start_gate::StartGate;
+use super::startup::FirstCheck;
 use super::updater::DiskUpdate;
 use super::verifier::{ProgramState, Report, STARTUP_TIMEOUT};
 use super::{Configuration, Demotion, schedule};
@@ -213,11 +214,12 @@ impl Configuration {
         self.demotion != Demotion::Settled
     }
 
-    /// Returns whether files are on disk, and their deferred check has not ruled out a promotion.
-    pub(crate) fn can_lead(&self) -> bool {
-        let is_rejected =
-            matches!(self.updater.error(), Some(UpdateError::Check(it)) if it.is_leader);
-        self.written().is_some() && (self.startup.is_over() || !is_rejected)
+    /// Returns why the files on disk have not passed their deferred first check, one line each.
+    pub(crate) fn first_check_errors(&self) -> Vec<String> {
+        match (self.startup.first_check(), self.updater.error()) {
+            (FirstCheck::Required, Some(error)) => error.lines(),
+            _ => Vec::new(),
+        }
     }
 
     /// Returns the leader in the files that the `check` hook is validating for the first time.

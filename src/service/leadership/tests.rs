@@ -79,7 +79,7 @@ impl Member {
     /// Returns a member that is the leader in term 4.
     pub(super) fn leading() -> Member {
         let mut member = Member::new();
-        member.leadership.set_rendered(true);
+        member.leadership.record_render();
         member.leadership.set_suitability(Some(Suitability::NoHook));
         member.observe(Record {
             version: "10".into(),
@@ -176,7 +176,7 @@ fn leaving_member_is_follower_and_replaced_pod_unlabeled() {
 #[test]
 fn maximum_term_reports_error_and_prevents_writes() {
     let mut member = Member::new();
-    member.leadership.set_rendered(true);
+    member.leadership.record_render();
     member.leadership.set_suitability(Some(Suitability::NoHook));
     member.observe(Record {
         version: "10".into(),

@@ -202,6 +202,7 @@ impl Service {
             self.stop_signals.clone_from(&stop_signals);
             self.outputs.push(Output::SetStopSignals(stop_signals));
         }
+        self.leadership.record_render();
         let files = self.configuration.files();
         let has_hook = files.contains_key(Hook::Suitability.path());
         self.suitability

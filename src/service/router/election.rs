@@ -31,7 +31,6 @@ impl Service {
     /// follow.
     fn run_next_demotion_action(&mut self) -> bool {
         let status = self.lifecycle.status();
-        self.leadership.set_rendered(self.configuration.can_lead());
         self.leadership
             .record_promotion(self.promotion_progress(&status), self.now());
         self.leadership

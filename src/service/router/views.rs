@@ -110,6 +110,7 @@ impl Service {
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
             checking: configuration.is_checking(),
+            first_check_errors: configuration.first_check_errors(),
             config_errors: self.config_errors(),
             new_pod_errors: configuration.new_pod_errors(&self.facts()),
             failures: self.rollout.failure().into_iter().collect(),

@@ -28,7 +28,7 @@ fn run(simulator: &mut Simulator, seconds: u32) {
     }
 }
 
-fn follower(template: &str, greeting: &str, given: &[(Key, &str)]) -> Simulator {
+fn member(template: &str, greeting: &str, given: &[(Key, &str)]) -> Simulator {
     let source = |text: &str| Source {
         origin: "a test".into(),
         text: text.into(),
@@ -40,6 +40,11 @@ fn follower(template: &str, greeting: &str, given: &[(Key, &str)]) -> Simulator 
     let mut simulator = Simulator::of(package, &[&group, given].concat());
     simulator.see_pod(json!({}));
     simulator.see_config(greeting);
+    simulator
+}
+
+fn follower(template: &str, greeting: &str, given: &[(Key, &str)]) -> Simulator {
+    let mut simulator = member(template, greeting, given);
     simulator.see_lease(held("db-1/main/other/0", 3));
     run(&mut simulator, 4);
     simulator
@@ -85,4 +90,25 @@ fn follower_also_checks_own_files() {
         ["the check hook exited with status 1: a typo"]
     );
     assert_eq!(simulator.started, []);
+}
+
+#[test]
+fn deferred_check_that_passes_without_leader_lets_member_lead() {
+    let mut simulator = member(LEADER_ONLY, "typo", &[LINK]);
+    simulator.see_lease(released(3));
+    run(&mut simulator, 4);
+    assert_eq!(simulator.service.snapshot().first_check_errors, [REJECTION]);
+    simulator.acks_lease_writes = false;
+    run(&mut simulator, 20);
+    simulator.acks_lease_writes = true;
+    simulator.edit_lease(released(4));
+    // The cause was temporary, such as a host name that did not resolve.
+    for _ in 0..70 {
+        while simulator.checks.pop().is_some() {
+            simulator.end_check(0, &[]);
+        }
+        simulator.advance(S);
+    }
+    assert_eq!(simulator.started.first(), Some(&Hook::Run));
+    assert_eq!(simulator.service.snapshot().first_check_errors, [""; 0]);
 }

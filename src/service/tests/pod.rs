@@ -402,6 +402,8 @@ impl Pod {
                 i32::from(content.is(Edit::Refused))
             };
             self.simulator.end_check(code, &[]);
+            // A follower checks the leader's files, and then its own.
+            self.run_check();
         }
     }
 

@@ -56,6 +56,7 @@ fn errors_hide_values_of_secret() {
     for (status, command) in [(1, CHECK), (1, CONFIG), (1, RENDER), (78, RUN)] {
         assert_prints(&dir, status, command, "details are hidden for Secrets");
     }
+    assert_prints(&dir, 1, CHECK, "line 1");
 }
 
 #[test]
