@@ -129,11 +129,9 @@ fn pause(world: &mut World, mut time: Duration, rng: &mut fastrand::Rng) {
 
 fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
     let setup = world.setup;
-    // Without the canary, a reload is enough evidence. A demotion can restart the program with any edit.
-    let tests_starts = setup.has_canary && !setup.has_leader;
     let bad = [
         SlowlyHarmful,
-        if tests_starts { ReloadOnly } else { Typo },
+        ReloadOnly,
         if setup.has_check { Rejected } else { Typo },
         Typo,
         Unhealthy,
@@ -183,13 +181,6 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
         }
         _ => *rng.choice(INTERRUPTIONS).unwrap(),
     };
-    // A program that silently ignores its files also ignores its promotion, which kubesup cannot detect.
-    if let Change::Edit(edit) | Change::Release(edit, _) | Change::Rename(edit) = &mut change
-        && world.setup.has_leader
-        && world.is_ignored(*edit)
-    {
-        *edit = Unhealthy;
-    }
     if world.setup.has_leader && rng.u8(..3) == 0 {
         let faults = [
             Change::Hang,

@@ -103,6 +103,11 @@ impl Setup {
         self.has_check && !self.has_check_hook()
     }
 
+    /// Returns the duration of two consecutive updates, of which one checks two roles.
+    fn update_time(self) -> Duration {
+        self.check_time * 3 + self.write_time * 4
+    }
+
     /// Returns the time after which [`Edit::SlowlyHarmful`] takes effect.
     fn slow_harm(self) -> Duration {
         (self.window * 2).saturating_sub(secs(5))

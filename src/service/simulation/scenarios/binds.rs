@@ -5,7 +5,7 @@ use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use crate::secs;
 use crate::world::Edit::{New, Old, Rejected, Unhealthy};
-use crate::world::{CHART, Change, Reload, SETUP, Setup, World};
+use crate::world::{CHART, Change, Excuse, Reload, SETUP, Setup, World};
 
 const SLOW_DRAIN: Setup = Setup {
     has_binds: true,
@@ -99,4 +99,31 @@ fn member_that_awaits_restart_for_endpoints_is_pending() {
             .values()
             .all(|it| it.load == Load::Loaded)
     );
+}
+
+#[test]
+fn edit_that_awaits_check_setting_proceeds_during_update() {
+    let mut world = World::new(Setup {
+        prefers_check_hook: false,
+        ..SLOW_DRAIN
+    });
+    world.change(Change::Edit(New));
+    world.run(4);
+    world.replace_backends();
+    world.run(2);
+    world.change(Change::RestartPods);
+    world.assert_settles(Complete, New);
+    assert_eq!(*world.excuses(), [Excuse::StaleView].into());
+}
+
+#[test]
+fn reload_for_endpoints_loads_mounted_secret_without_slot() {
+    let mut world = World::new(Setup {
+        has_binds: true,
+        ..CHART
+    });
+    world.change(Change::Secret);
+    world.replace_backends();
+    world.assert_settles(Complete, Old);
+    assert_eq!(*world.excuses(), [Excuse::MountedSecret].into());
 }

@@ -6,8 +6,8 @@ use kubesup_rollout::MaxUnavailable::Count;
 
 use crate::secs;
 use crate::world::Edit::{
-    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, StartOnly, Typo, Unhealthy,
-    Unready,
+    NeedsV2, New, Newer, Old, OutOfMemory, Rejected, RejectedAsLeader, SlowlyHarmful, StartOnly,
+    Typo, Unhealthy, Unready,
 };
 use crate::world::{
     Access, Change, Channel, Excuse, Image, ProbeTarget, Reload, SETUP, SecretSource, Setup,
@@ -360,4 +360,21 @@ fn missing_pods_lower_floor_only_without_workload() {
     ];
     assert_eq!(assert_schedule(setup, 0, &changes), [Excuse::NoAccess]);
     assert_eq!(assert_schedule(setup, 0, &changes[1..]), []);
+}
+
+#[test]
+fn check_hook_stalls_release_that_crashes_leader() {
+    let mut world = World::new(Setup {
+        has_leader: true,
+        check_time: secs(1),
+        ..BASE
+    });
+    let leader = world.leader();
+    world.change(Change::Release(RejectedAsLeader, Image::V2));
+    world.run(90);
+    assert!(world.is_updating());
+    assert_eq!(
+        (world.leader(), world.log.fewest_working),
+        (leader, Some(3))
+    );
 }

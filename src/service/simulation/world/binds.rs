@@ -127,8 +127,7 @@ impl World {
         let only_retries = !self.setup.has_canary
             && self.latest() == Edit::Rejected
             && self.history.changed_at() + LIMIT_BEHIND_CHECK * 2 <= since;
-        // An update that checks two roles can precede the update for the endpoints.
-        let work = self.setup.check_time * 3 + self.setup.write_time * 4;
+        let work = self.setup.update_time();
         if self.setup.has_check_setting() && !only_retries {
             LIMIT_BEHIND_CHECK + work
         } else {

@@ -96,7 +96,7 @@ pub struct Container {
     /// The renders, checks and writes in progress, and when they end.
     pub work: Vec<(Duration, Work)>,
     /// The jobs whose start waits for that work.
-    pub held: Vec<Hook>,
+    held: Vec<Hook>,
     pub disk: Option<Content>,
     /// The version of the bound Services' endpoints on disk.
     pub backends: Option<u8>,
@@ -434,6 +434,7 @@ impl World {
             has_passed_last_check: false,
             has_been_healthy: false,
             has_led: false,
+            has_ignored_role: false,
             passed_as: Role::None,
             hung_since: None,
         });
@@ -479,6 +480,8 @@ impl World {
         let is_refused = matches!(content.edit, Edit::Typo | Edit::StartOnly)
             && program.started_with != content.edit;
         program.reloads_at = None;
+        program.has_ignored_role =
+            is_refused && self.is_ignored(content.edit) && content.role != program.content.role;
         if is_refused {
             self.log
                 .record(now, index, format_args!("refuses {content:?}"));

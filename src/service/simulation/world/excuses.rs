@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::Guarantee::{
-    self, Budget, Converges, Floor, NewPodStarts, NoEditDuringUpdate, NoSecretRollback, OneCanary,
-    Recovers, RollsBack, ServesGoodEdit, StableWorks, TrueSuccess, UpToDate,
+    self, Budget, Converges, Floor, GetsLeader, NewPodStarts, NoEditDuringUpdate, NoSecretRollback,
+    OneCanary, OneLeader, Recovers, RoleLabel, RollsBack, ServesGoodEdit, StableLeader,
+    StableWorks, TrueSuccess, UpToDate,
 };
 use super::group::FAILOVER;
 use super::pod::Pod;
@@ -31,10 +32,14 @@ pub enum Excuse {
     OverdueRestart,
     /// The program ignores a reload, and kubesup cannot detect that.
     UnconfirmedReload,
+    /// A program that silently ignores its files also ignores the role in them.
+    IgnoredRole,
     /// New Pods have started with an edit that the other Pods cannot reload.
     StartOnlyEdit,
     /// A revision passes kubesup's checks at first, so it can be the rollback target although it is harmful.
     UndetectedHarm,
+    /// A rolling update has completed with an edit that harms only the leader, and that no check hook rejects.
+    UntestedLeader,
     /// No working program tries the edit: the container starts with it, or the program is already failing.
     NoWitness,
     /// A node, a program or the leader has just failed for another reason, and no probe has reported that yet.
@@ -55,24 +60,30 @@ pub enum Excuse {
 const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (
         Excuse::StalledUpdate,
-        2,
+        3,
         &[RollsBack, ServesGoodEdit, UpToDate],
     ),
     (Excuse::StaleView, 4, &[Floor, NoEditDuringUpdate]),
     (
         Excuse::JustReady,
-        7,
+        8,
         &[Budget, Floor, OneCanary, NoEditDuringUpdate],
     ),
     (Excuse::LostCanary, 4, &[OneCanary]),
-    (Excuse::OverdueSecret, 3, &[Budget, Floor]),
-    (Excuse::MountedSecret, 3, &[Budget, Floor, TrueSuccess]),
+    (Excuse::OverdueSecret, 4, &[Budget, Floor]),
+    (Excuse::MountedSecret, 2, &[Budget, Floor, TrueSuccess]),
     (Excuse::OverdueRestart, 8, &[Budget, Floor]),
     (Excuse::UnconfirmedReload, 5, &[RollsBack, UpToDate]),
+    (
+        Excuse::IgnoredRole,
+        2,
+        &[OneLeader, RoleLabel, GetsLeader, StableLeader, TrueSuccess],
+    ),
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
-    (Excuse::UndetectedHarm, 14, &[RollsBack, StableWorks]),
+    (Excuse::UndetectedHarm, 16, &[RollsBack, StableWorks]),
+    (Excuse::UntestedLeader, 1, &[RollsBack]),
     (Excuse::NoWitness, 5, &[RollsBack]),
-    (Excuse::RecentFault, 12, &[TrueSuccess]),
+    (Excuse::RecentFault, 6, &[TrueSuccess]),
     (Excuse::Coincidence, 12, &[Recovers, ServesGoodEdit]),
     (
         Excuse::UndoneRelease,
@@ -81,7 +92,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     ),
     (
         Excuse::UnavailablePeer,
-        1,
+        2,
         &[Recovers, ServesGoodEdit, UpToDate],
     ),
     (
@@ -159,16 +170,7 @@ impl World {
                 self.now < history.resized_at + self.view_delay()
             }
             Excuse::StaleView => self.has_update_just_begun(),
-            Excuse::JustReady => match guarantee {
-                OneCanary => pod
-                    .and_then(Pod::files)
-                    .is_some_and(|it| history.early.contains(&it)),
-                Budget => self.active().any(|(_, it)| {
-                    self.is_disrupted(it) && self.is_fresh(it, it.history.disrupted_at)
-                }),
-                Floor if self.active().any(|(_, it)| self.is_ready_while_leaving(it)) => true,
-                _ => pod.is_some_and(|it| self.is_fresh(it, self.now)),
-            },
+            Excuse::JustReady => self.is_just_ready(guarantee, pod),
             Excuse::LostCanary => pod
                 .and_then(Pod::files)
                 .is_some_and(|it| history.lost.contains(&it)),
@@ -202,7 +204,11 @@ impl World {
                 self.is_ignored(latest) || targets.iter().any(|it| self.is_ignored(*it))
             }
             Excuse::UndetectedHarm if guarantee == StableWorks => {
-                targets.contains(&Edit::OutOfMemory)
+                // A rolling update needs no stability window.
+                let is_released = self
+                    .active()
+                    .all(|(_, it)| it.history.edit_in_update == Some(Edit::OutOfMemory));
+                is_released || targets.contains(&Edit::OutOfMemory)
             }
             // In a rollout, the kubelet's verdict and the evidence count too.
             Excuse::UndetectedHarm => targets.iter().any(|it| {
@@ -211,6 +217,12 @@ impl World {
                 !(self.can_return_to(*it)
                     || setup.has_canary && (is_detected || it.harms_only_leader()))
             }),
+            Excuse::IgnoredRole => self
+                .pods
+                .iter()
+                .filter_map(Pod::program)
+                .any(|it| it.has_ignored_role),
+            Excuse::UntestedLeader => self.active().any(|(_, it)| self.has_untested_release(it)),
             Excuse::StartOnlyEdit => {
                 setup.has_canary
                     && latest == Edit::StartOnly
@@ -255,30 +267,57 @@ impl World {
                 let needs_peers = setup.reload == Reload::Restart || self.secret() > 0;
                 setup.has_canary && needs_peers && self.working().count() < self.spec.replicas
             }
-            Excuse::StateOverridden if guarantee == Recovers => history.forged_at.is_some(),
-            Excuse::StateOverridden if matches!(guarantee, Converges | UpToDate) => {
+            Excuse::StateOverridden => self.is_overridden(guarantee),
+            Excuse::NoAccess => self.lacks_access(guarantee, pod),
+        }
+    }
+
+    fn is_just_ready(&self, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
+        match guarantee {
+            OneCanary => pod
+                .and_then(Pod::files)
+                .is_some_and(|it| self.history.early.contains(&it)),
+            Budget => self
+                .active()
+                .any(|(_, it)| self.is_disrupted(it) && self.is_fresh(it, it.history.disrupted_at)),
+            Floor if self.active().any(|(_, it)| self.is_ready_while_leaving(it)) => true,
+            _ => pod.is_some_and(|it| self.is_fresh(it, self.now)),
+        }
+    }
+
+    fn is_overridden(&self, guarantee: Guarantee) -> bool {
+        let (history, setup, latest) = (&self.history, self.setup, self.latest());
+        match guarantee {
+            Recovers => history.forged_at.is_some(),
+            Converges | UpToDate => {
                 !self.is_applicable(latest)
                     && history.has(history.edited_at, |it| it == Change::Promote)
             }
-            Excuse::StateOverridden => {
+            _ => {
                 setup.has_canary
                     && (history.has(history.recovered_at, |it| {
                         matches!(it, Change::Promote | Change::Reset)
                     }) && guarantee != ServesGoodEdit
                         || history.forged_at.is_some())
             }
-            Excuse::NoAccess if guarantee == TrueSuccess => {
+        }
+    }
+
+    fn lacks_access(&self, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
+        let (history, setup) = (&self.history, self.setup);
+        match guarantee {
+            TrueSuccess => {
                 let since = self.now.saturating_sub(FAILOVER);
                 self.access == Access::ReadOnly
                     || history.has(since, |it| it == Change::RestoreAccess)
             }
-            Excuse::NoAccess if guarantee == NoSecretRollback => {
+            NoSecretRollback => {
                 self.access == Access::Unreachable && pod.is_some_and(|it| it.program().is_none())
             }
-            Excuse::NoAccess if matches!(guarantee, RollsBack | NewPodStarts) => {
+            RollsBack | NewPodStarts => {
                 setup.has_canary && !self.spec.is_readable && !history.templates.is_empty()
             }
-            Excuse::NoAccess => {
+            _ => {
                 // Without the workload, a member knows neither its updates nor its replica count.
                 let has_changed = history.recovered_at <= history.resized_at
                     || history
@@ -299,6 +338,16 @@ impl World {
             && pod.is_available()
             && !self.is_disrupted(pod)
             && self.is_fresh(pod, self.now)
+    }
+
+    fn has_untested_release(&self, pod: &Pod) -> bool {
+        let files = &pod.history.files;
+        let has_arrived =
+            |edit| files.first() == Some(&edit) || pod.history.edit_in_update == Some(edit);
+        !self.history.templates.is_empty()
+            && files.last().is_some_and(|it| {
+                it.harms_only_leader() && !self.is_rejected(*it) && has_arrived(*it)
+            })
     }
 
     fn has_recent_fault(&self, pod: &Pod) -> bool {
@@ -341,9 +390,12 @@ impl World {
 
     /// Returns whether a Pod can have taken its slot before it observed the rolling update.
     fn has_update_just_begun(&self) -> bool {
-        // The `check` setting waits until the program has handled the last two signals.
-        let waits = self.setup.has_check_setting() && self.setup.reload == Reload::Signal;
-        let delay = self.view_delay() + crate::secs(if waits { 10 } else { 0 });
+        // The `check` setting waits for the last two signals, or for a reload of the endpoints or the role.
+        let setup = self.setup;
+        let waits = setup.has_check_setting()
+            && (setup.reload == Reload::Signal || setup.has_binds || setup.has_leader);
+        let delay =
+            self.view_delay() + setup.update_time() + crate::secs(if waits { 10 } else { 0 });
         self.history
             .updating_since
             .is_none_or(|at| self.now < at + delay)

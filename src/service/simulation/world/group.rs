@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use kubesup_settings::Hook;
-
 use super::pod::{Pod, Status};
 use super::program::Role;
 use super::{Change, Edit, Guarantee, Reload, World};
@@ -197,8 +195,8 @@ impl World {
             pod.history.labeled_term = term;
             // kubesup cannot confirm that a signal has promoted the program.
             let is_signaled = self.setup.reload == Reload::Signal;
-            term.is_some()
-                || (has_leader_files && (is_signaled || container.held.contains(&Hook::Run)))
+            let awaits_files = container.program.is_none() && !container.work.is_empty();
+            term.is_some() || (has_leader_files && (is_signaled || awaits_files))
         } else {
             // A demotion begins with its render.
             let stays = has_leader_files
@@ -234,12 +232,13 @@ impl World {
         self.leader().is_none() && self.candidates(FAILOVER).next().is_some()
     }
 
-    /// Returns whether the leader has changed recently, although no program has crashed or received another edit.
+    /// Returns whether the leader has changed recently, although no program has failed or received another edit.
     pub(super) fn is_leader_changing(&self) -> bool {
         let is_recent = |at: Duration, count| self.now < at + FAILOVER * count;
-        let has_cause = self
-            .active()
-            .any(|(_, pod)| is_recent(pod.history.written_at.max(pod.history.crashed_at), 4));
+        let has_cause = self.active().any(|(_, pod)| {
+            is_recent(pod.history.written_at.max(pod.history.crashed_at), 4)
+                || pod.files() == Some(Edit::HangsLeader)
+        });
         let has_steady_member = self.candidates(FAILOVER * 2).next().is_some();
         self.setup.has_leader
             && is_recent(self.history.elected_at, 2)

@@ -213,10 +213,14 @@ impl World {
         let pod = &mut self.pods[index];
         let container = pod.container.as_ref().unwrap();
         let (next, has_new_backends) = (container.disk.unwrap(), container.has_new_backends());
+        // kubesup repeats the last signal of a burst, without another write.
+        let is_repeated = self.setup.reload == Reload::Signal
+            && (self.setup.has_binds || self.setup.has_leader)
+            && container.backends_written_at < self.now;
         pod.history.loads_mounted_secret = self.setup.secret == SecretSource::Watch
             && previous.edit == next.edit
             && previous.secret != next.secret
-            && (has_new_backends || previous.role != next.role);
+            && (has_new_backends || is_repeated || previous.role != next.role);
         pod.history.loads_overdue_backends =
             has_new_backends && container.backends_written_at + self.setup.timeout <= self.now;
         // A Pod that keeps restarting for its endpoints cannot pass a stability window.

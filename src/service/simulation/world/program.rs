@@ -71,6 +71,8 @@ pub struct Program {
     pub has_been_healthy: bool,
     /// Whether a reload has found the program promoted.
     pub has_led: bool,
+    /// Whether the last reload had another role, which the program refused without reporting that.
+    pub has_ignored_role: bool,
     /// The role with which the program last passed a health check.
     pub passed_as: Role,
     /// Since when the program has responded only to SIGKILL.
