@@ -1,6 +1,7 @@
 //! Tests `on-health-failure: restart` in real time, with an HTTP check and the default timing.
+#![expect(clippy::disallowed_methods, reason = "curl is a child of the test")]
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::kubesup::{Kubesup, signal_process};
 use crate::support::package::TestDir;
@@ -90,9 +91,7 @@ fn soak_frozen_program_serves_within_90s() {
     let server = Server::start(0);
     let pid = server.kubesup.main_pid().try_into().expect("a PID");
     signal_process(pid, STOP);
-    let frozen = Instant::now();
     server.wait_serving(Duration::from_secs(90));
-    println!("the program serves again after {:?}", frozen.elapsed());
     assert_eq!(server.restarts(), 1);
 }
 
