@@ -24,7 +24,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
             let reason = format!("the promotion failed on {}", pods.join(", "));
             let mut lines = cause_lines("The group has no leader", &reason, error, pods.first()?);
             lines.push(
-                "The members keep trying. Fix or revert the leader's configuration or Secrets."
+                "The members keep trying. Undo the release, or fix the leader's configuration or Secrets."
                     .to_owned(),
             );
             lines
