@@ -354,7 +354,12 @@ impl World {
         if !self.is_current(pod) {
             let has_exited =
                 pod.loaded().is_none() && self.now <= pod.history.crashed_at + self.setup.probe;
-            return pod.is_lost || (has_exited && self.is_good(self.latest()));
+            // A failover can also restart a follower.
+            let starts_role = pod.history.is_changing_role
+                && pod.program().is_some_and(|it| {
+                    (it.content.edit, it.content.secret) == (self.latest(), self.secret())
+                });
+            return pod.is_lost || starts_role || (has_exited && self.is_good(self.latest()));
         }
         self.history
             .has(self.now.saturating_sub(FAILOVER), |mut it| {
