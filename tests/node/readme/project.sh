@@ -238,7 +238,8 @@ create_large_project() {
   echo '        - {name: headers, configMap: {name: web-headers}}' >>web/deployment.yaml
   add_secret
   echo '  - {name: web-tls, options: {disableNameSuffixHash: true}, literals: [tls.key=key]}' >>web/kustomization.yaml
-  sed -i '/kubesup.dev\/reconfigure-/d' web/deployment.yaml
+  sed -i '/kubesup.dev\/reconfigure-/d; /kubesup.dev\/check:/d' web/deployment.yaml
+  instance=web add_hook docs/how-to/elect-a-leader.md 2 check
   printf 'kubesup.dev/%s\n' 'files: secret/web-tls' 'reconfigure: restart' 'topology: leader' | add_annotations
   expect 0 "cd web && kubesup rbac -k . >rbac.yaml && kubesup check --strict -k ."
 }
