@@ -194,6 +194,12 @@ impl Member {
         if !is_common || self.attempted() != Some(group.stable) || self.ready_since().is_none() {
             return;
         }
+        // A Pod that has fallen back from a release's edit must not replace the template that an undo restores.
+        let may_be_fallback =
+            self.has_restarted || !self.is_first_attempt() || group.failure().is_some();
+        if group.is_release && may_be_fallback && self.stable_template().is_none() {
+            return;
+        }
         let id = match (workload.update, self.template) {
             (Some(_), Some(template)) => template,
             _ => workload.template,

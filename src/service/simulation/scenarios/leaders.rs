@@ -39,14 +39,55 @@ fn after_bad_release(edit: Edit) -> World {
     world
 }
 
+/// Undoes the release, and asserts that the restored Pods start only with the stable revision.
+fn assert_undo_holds_edit(world: &mut World, seconds: u64) {
+    let first_restored = world.pods.len();
+    world.change(Change::Image(Image::V1));
+    world.within(seconds, |it| is_led_with(it, Old) && it.is_held());
+    for (index, edit) in &world.log.starts {
+        assert!(*index < first_restored || *edit == Old, "Pod {index}");
+    }
+}
+
 #[test]
 fn undo_recovers_from_release_that_harms_leader() {
     // Each crash of a leader restarts the followers, which delays the rolling update.
     for (edit, seconds) in [(HangsLeader, 60), (CrashesLeader, 300)] {
         let mut world = after_bad_release(edit);
-        world.change(Change::Image(Image::V1));
-        world.within(seconds, |it| is_led_with(it, Old) && it.is_held());
+        assert_undo_holds_edit(&mut world, seconds);
     }
+}
+
+/// Returns a worker in which one Pod of a bad release is starting with the stable revision.
+fn after_fallback_in_release(edit: Edit) -> World {
+    let mut world = World::new(WORKER);
+    world.change(Change::Release(edit, Image::V2));
+    world.within(400, |it| {
+        matches!(it.verdict(), Verdict::NoLeader(_)) && has_spread(it, edit)
+    });
+    // The next container's program exits before it is healthy, as it can after an immediate promotion.
+    let (index, _) = world.active().next().unwrap();
+    world.change(Change::Crash(index));
+    world.log.starts.clear();
+    world.within(60, |it| it.log.starts.contains(&(index, edit)));
+    world.change(Change::Exit(index));
+    world.within(60, |it| it.log.starts.contains(&(index, Old)));
+    world
+}
+
+#[test]
+fn undo_holds_edit_after_fallback_in_release() {
+    let mut world = after_fallback_in_release(HangsLeader);
+    // The Pod becomes ready after the undo, and before a restored Pod joins.
+    world.run(3);
+    assert_undo_holds_edit(&mut world, 60);
+}
+
+#[test]
+fn undo_holds_edit_after_rollback_in_release() {
+    let mut world = after_fallback_in_release(HangsLeader);
+    world.within(200, |it| is_led_with(it, Old) && it.gate() == Failed);
+    assert_undo_holds_edit(&mut world, 60);
 }
 
 #[test]
