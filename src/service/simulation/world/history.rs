@@ -74,6 +74,7 @@ impl History {
 }
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct PodHistory {
     /// Since when the Pod has been available, with a working program.
     pub working_since: Option<Duration>,
