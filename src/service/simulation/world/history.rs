@@ -137,13 +137,23 @@ impl World {
                 self.history.resized_at = self.now;
             }
             Change::Exit(index) => self.track_failure(index),
-            Change::Retry => self.allow_canary(self.latest()),
+            Change::Retry => self.track_retry(),
             Change::Forge => self.history.forged_at = Some(self.now),
             Change::Secret | Change::BadSecret if self.latest() == Edit::Typo => {
                 self.allow_canary(Edit::Typo);
             }
             Change::ForceDelete(index) | Change::LoseNode(index) => self.track_loss(index),
             _ => {}
+        }
+    }
+
+    /// Begins another attempt of the latest edit. A Pod that has rolled back is not a witness of that attempt yet.
+    fn track_retry(&mut self) {
+        self.allow_canary(self.latest());
+        for Pod { history, .. } in &mut self.pods {
+            history
+                .witnessed
+                .take_if(|it| history.files.last() != Some(it));
         }
     }
 
