@@ -124,6 +124,7 @@ impl World {
         if self.is_updating() {
             self.pods[index].history.edit_in_update = Some(edit);
         }
+        self.track_first_target(index, edit);
         let history = &mut self.pods[index].history;
         if is_working && is_latest {
             history.witnessed = Some(edit);

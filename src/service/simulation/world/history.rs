@@ -178,6 +178,19 @@ impl World {
         }
     }
 
+    /// Records an ignored edit that is written between a new Pod's startup and its first passing health check.
+    /// Without the canary, that check makes the edit the first rollback target.
+    pub(super) fn track_first_target(&mut self, index: usize, edit: Edit) {
+        let pod = &self.pods[index];
+        let awaits_check = self.setup.has_health_check
+            && pod.history.recovered_at.is_zero()
+            && pod.program().is_some_and(|it| !it.has_been_healthy);
+        if !self.setup.has_canary && self.is_ignored(edit) && self.works(pod) && awaits_check {
+            self.pods[index].history.targets.insert(edit);
+            self.history.targets.insert(edit);
+        }
+    }
+
     pub(super) fn track_template(&mut self, previous: Template) {
         self.history.templates.push((self.now, previous));
         self.allow_canary(self.latest());
