@@ -233,7 +233,7 @@ impl World {
             Excuse::NoWitness
                 if setup.has_canary && matches!(latest, Edit::Typo | Edit::ReloadOnly) =>
             {
-                false
+                pod.is_some_and(|it| self.lacks_stable_revision(it))
             }
             Excuse::NoWitness => {
                 let is_witness = |pod: &Pod| pod.history.witnessed == Some(latest);
@@ -348,6 +348,21 @@ impl World {
             && files.last().is_some_and(|it| {
                 it.harms_only_leader() && !self.is_rejected(*it) && has_arrived(*it)
             })
+    }
+
+    /// Returns whether the latest edit has reached only starting or failing Pods, whose template arrived with another
+    /// edit that has not worked for long. The stable revision then still belongs to the previous template.
+    fn lacks_stable_revision(&self, pod: &Pod) -> bool {
+        let (new, old): (Vec<_>, Vec<_>) =
+            self.pods.iter().partition(|it| it.template == pod.template);
+        let (latest, released) = (Some(self.latest()), new[0].history.files.first().copied());
+        pod.history.recovered_at.is_zero()
+            && released != latest
+            && old.iter().any(|it| it.history.proven.is_some())
+            && old.iter().all(|it| it.history.proven != released)
+            && new
+                .iter()
+                .all(|it| it.history.proven.is_none() && it.history.witnessed != latest)
     }
 
     fn has_recent_fault(&self, pod: &Pod) -> bool {
