@@ -370,17 +370,26 @@ impl World {
             let has_exited =
                 pod.loaded().is_none() && self.now <= pod.history.crashed_at + self.setup.probe;
             // A failover can also restart a follower.
-            let starts_role = pod.history.is_changing_role
+            let is_restarting = (pod.history.is_changing_role || self.restarts_without_slots())
                 && pod.program().is_some_and(|it| {
                     (it.content.edit, it.content.secret) == (self.latest(), self.secret())
                 });
-            return pod.is_lost || starts_role || (has_exited && self.is_good(self.latest()));
+            return pod.is_lost || is_restarting || (has_exited && self.is_good(self.latest()));
         }
         self.history
             .has(self.now.saturating_sub(FAILOVER), |mut it| {
                 it.pod().is_some() || matches!(it, Change::Outage(_) | Change::Obsolete(_))
             })
             && self.now < self.history.led_at + FAILOVER
+    }
+
+    /// Returns whether endpoints restart programs without slots, because a settled group has only been promoted.
+    fn restarts_without_slots(&self) -> bool {
+        let history = &self.history;
+        self.setup.has_binds
+            && self.setup.reload == Reload::Restart
+            && history.has(history.settled_at, |it| it == Change::Promote)
+            && !history.has(history.settled_at, |it| it != Change::Promote)
     }
 
     fn is_coincidence(&self) -> bool {
