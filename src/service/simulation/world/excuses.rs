@@ -166,9 +166,7 @@ impl World {
                 });
                 setup.has_canary && (self.is_updating() || (guarantee == RollsBack && is_last))
             }
-            Excuse::StaleView if guarantee == Floor => {
-                self.now < history.resized_at + self.view_delay()
-            }
+            Excuse::StaleView if guarantee == Floor => self.has_just_resized(),
             Excuse::StaleView => self.has_update_just_begun(),
             Excuse::JustReady => self.is_just_ready(guarantee, pod),
             Excuse::LostCanary => pod
@@ -415,6 +413,12 @@ impl World {
         let written_at = pod.history.written_at;
         pod.program().is_some_and(|it| it.loaded_at < written_at)
             && written_at + self.setup.timeout <= self.now
+    }
+
+    /// Returns whether a Pod can have taken its slot before it observed the number of Pods. One check follows the slot.
+    fn has_just_resized(&self) -> bool {
+        let check = self.setup.check_time * u32::from(self.setup.has_check);
+        self.now < self.history.resized_at + self.view_delay() + check
     }
 
     /// Returns whether a Pod can have taken its slot before it observed the rolling update.
