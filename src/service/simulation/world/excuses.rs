@@ -193,10 +193,7 @@ impl World {
             Excuse::RecentFault => pod.is_some_and(|it| self.has_recent_fault(it)),
             // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
             Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
-                self.is_ignored(latest)
-                    && pod.is_some_and(|it| {
-                        it.files() == Some(latest) && it.loaded().is_some_and(|edit| edit != latest)
-                    })
+                pod.is_some_and(|it| self.keeps_previous_edit(it))
             }
             Excuse::UnconfirmedReload => {
                 self.is_ignored(latest) || targets.iter().any(|it| self.is_ignored(*it))
@@ -336,6 +333,15 @@ impl World {
             && pod.is_available()
             && !self.is_disrupted(pod)
             && self.is_fresh(pod, self.now)
+    }
+
+    /// Returns whether the program has ignored the latest edit, or a rollback during which it stays a healthy follower.
+    fn keeps_previous_edit(&self, pod: &Pod) -> bool {
+        let (Some(files), Some(loaded)) = (pod.files(), pod.loaded()) else {
+            return false;
+        };
+        let looks_healthy = loaded.harms_only_leader() && self.works(pod);
+        self.is_ignored(files) && loaded != files && (files == self.latest() || looks_healthy)
     }
 
     fn has_untested_release(&self, pod: &Pod) -> bool {
