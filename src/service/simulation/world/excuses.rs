@@ -329,10 +329,12 @@ impl World {
 
     /// Returns whether the probe has passed although the Pod began a restart while it was unavailable.
     fn is_ready_while_leaving(&self, pod: &Pod) -> bool {
+        // A probe of the port also passes a program that hangs before it has ever worked.
+        let is_stuck = pod.is_hung() && pod.history.recovered_at.is_zero();
         pod.program().is_some_and(|it| it.is_leaving)
             && pod.is_available()
             && !self.is_disrupted(pod)
-            && self.is_fresh(pod, self.now)
+            && (is_stuck || self.is_fresh(pod, self.now))
     }
 
     /// Returns whether the program has ignored the latest edit, or a rollback during which it stays a healthy follower.
