@@ -310,7 +310,14 @@ impl World {
                 self.access == Access::Unreachable && pod.is_some_and(|it| it.program().is_none())
             }
             RollsBack | NewPodStarts => {
-                setup.has_canary && !self.spec.is_readable && !history.templates.is_empty()
+                // A reset removes the stable revision's template, and only the workload can restore it.
+                let changes = history.changes.iter().map(|it| it.1);
+                let is_reset = changes
+                    .skip_while(|it| *it != Change::HideWorkload)
+                    .any(|it| it == Change::Reset);
+                let lacks_template =
+                    !history.templates.is_empty() || (guarantee == NewPodStarts && is_reset);
+                setup.has_canary && !self.spec.is_readable && lacks_template
             }
             _ => {
                 // Without the workload, a member knows neither its updates nor its replica count.
