@@ -240,18 +240,7 @@ impl World {
             }
 
             Excuse::Coincidence => self.is_coincidence(),
-            Excuse::UndoneRelease => {
-                let is_return = history
-                    .templates
-                    .iter()
-                    .any(|it| it.1 == self.spec.template);
-                setup.has_canary
-                    && is_return
-                    && history
-                        .templates
-                        .last()
-                        .is_some_and(|it| history.edited_at <= it.0)
-            }
+            Excuse::UndoneRelease => setup.has_canary && self.is_release_undone(),
             Excuse::UnavailablePeer if guarantee == Recovers => {
                 setup.has_canary
                     && setup.needs == Needs::Majority
@@ -265,6 +254,12 @@ impl World {
             Excuse::StateOverridden => self.is_overridden(guarantee),
             Excuse::NoAccess => self.lacks_access(guarantee, pod),
         }
+    }
+
+    fn is_release_undone(&self) -> bool {
+        let (templates, edited_at) = (&self.history.templates, self.history.edited_at);
+        templates.iter().any(|it| it.1 == self.spec.template)
+            && templates.last().is_some_and(|it| edited_at <= it.0)
     }
 
     fn is_just_ready(&self, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
