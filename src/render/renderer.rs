@@ -289,8 +289,10 @@ impl Renderer {
         settings: &Settings,
         paths: &Paths,
     ) -> Result<RenderedConfig, ConfigErrors> {
-        let has_hook = config.package.hooks.contains_key(&Hook::Check) && settings.check.is_none();
-        let Some(parsed) = self.parsed.as_ref().filter(|_| has_hook) else {
+        if !config.package.hooks.contains_key(&Hook::Check) || settings.check.is_some() {
+            return Ok(config);
+        }
+        let Some(parsed) = &self.parsed else {
             return Ok(config);
         };
         let may_be_promoted =

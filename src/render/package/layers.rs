@@ -90,7 +90,11 @@ impl Layers {
         let table = parse(Format::Toml, &source.text).or_else(|as_toml| {
             parse(Format::Json, &source.text).map_err(|as_json| LayerError {
                 origin: source.origin.clone(),
-                position: as_toml.position.filter(|_| sensitivity == Sensitivity::Secret),
+                position: match sensitivity {
+                    // The reason has the position for each format.
+                    Sensitivity::Public => None,
+                    Sensitivity::Secret => as_toml.position,
+                },
                 reason: match sensitivity {
                     Sensitivity::Public => format!(
                         "the value is neither TOML ({}) nor JSON ({})",
