@@ -203,10 +203,12 @@ pub(crate) struct RejectedBind {
 }
 
 /// The reason why a running program keeps its previous files.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct LoadError {
     /// The changed Secrets that the program has not loaded, such as `Secret shop/tls`.
     pub(crate) secrets: Vec<String>,
+    /// The changed binds that are not on disk.
+    pub(crate) binds: Vec<RejectedBind>,
     /// Whether this member holds the Lease.
     pub(crate) is_leader: bool,
     pub(crate) cause: RevisionError,
@@ -217,17 +219,15 @@ impl fmt::Display for LoadError {
         let names_role =
             matches!(&self.cause, RevisionError::Rejected(UpdateError::Check(it)) if it.is_leader);
         match self.secrets.as_slice() {
-            [] if self.is_leader && !names_role => {
-                write!(f, "cannot update the leader's files: {}", self.cause)
-            }
-            [] => write!(f, "cannot update the files: {}", self.cause),
-            secrets => write!(
-                f,
-                "the program still has the previous {}: {}",
-                secrets.join(", "),
-                self.cause
-            ),
+            [] if self.is_leader && !names_role => write!(f, "cannot update the leader's files")?,
+            [] => write!(f, "cannot update the files")?,
+            names => write!(f, "the program still has the previous {}", names.join(", "))?,
         }
+        if self.secrets.is_empty() && !self.binds.is_empty() {
+            let services: Vec<_> = self.binds.iter().map(|it| it.service.as_str()).collect();
+            write!(f, " after a change to Service {}", services.join(" and "))?;
+        }
+        write!(f, ": {}", self.cause)
     }
 }
 

@@ -263,6 +263,46 @@ fn wait_fails_while_bound_service_is_missing() {
     group.expect_status(SUCCESS);
 }
 
+/// Returns a group whose check has rejected the first endpoint of Service `db`.
+fn group_with_rejected_bind() -> Group {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/bind"] = json!("backend:db");
+    group.grant(ALL_VERBS);
+    let service = json!({"metadata": {"name": "db"}, "spec": {"ports": [{"port": 1}]}});
+    group.namespace.put::<Service>(service);
+    let template = "{{#eachAlive bind.backend.members}}{{sys.ip}}{{/eachAlive}}";
+    group.package.write("config/bind", template);
+    group.extend_hook(
+        "check",
+        "! test -s {{pkg.svc_config_path}}/bind || { echo bad upstream; exit 1; }",
+    );
+    group.start(2);
+    group.put_bound_endpoint(true);
+    group.expect_cause("bad upstream");
+    group
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_names_service_of_rejected_bind() {
+    assert_outcome(
+        &group_with_rejected_bind().wait("10s"),
+        1,
+        "to recover: cannot update the files after a change to Service db: the check hook exited",
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn status_omits_fixed_error() {
+    let mut group = group_with_rejected_bind();
+    group.namespace.delete::<EndpointSlice>("db");
+    group.expect_status(SUCCESS);
+    group.namespace.delete::<Service>("db");
+    let status = group.expect_cause("Create Service");
+    assert!(!status.contains("bad upstream"), "{status}");
+}
+
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn wait_warns_about_bind_without_ready_endpoint() {

@@ -76,7 +76,7 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
 
 async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failure> {
     let mut report = group.report().await?;
-    group.add_details(&mut report).await;
+    Box::pin(group.add_details(&mut report)).await;
     match output {
         Output::Table | Output::Wide => {
             if let Some(lines) = failure::lines(&report) {
@@ -122,7 +122,7 @@ async fn wait(
         if let (Some(pod), Some(object)) = (&report.details.unready, report.owner.object()) {
             Some(pod.failure(&workload::argument(&object.workload.reference)))
         } else {
-            group.add_details(&mut report).await;
+            Box::pin(group.add_details(&mut report)).await;
             failure::lines(&report).map(|lines| lines.join("\n"))
         };
     if let Some(message) = message {

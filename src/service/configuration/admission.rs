@@ -62,6 +62,7 @@ impl Configuration {
             let names = secrets.map(|part| latest.inputs.sources.name(part));
             let error = LoadError {
                 secrets: names.collect(),
+                binds: self.updater.unwritten_binds().unwrap_or_default(),
                 is_leader: facts.leadership.leader_term().is_some(),
                 cause,
             };

@@ -269,24 +269,25 @@ impl DiskUpdater {
         self.unwritten.as_ref().map_or(&[], |it| &it.rejected_binds)
     }
 
+    /// Returns the binds of an invalid update that are not on disk. A partial update may still write some of them.
+    pub(crate) fn unwritten_binds(&self) -> Option<Vec<RejectedBind>> {
+        self.error().filter(|error| error.is_invalid_input())?;
+        let written = &self.written()?.cluster_state.binds;
+        let binds = self.unwritten.as_ref()?.update.cluster_state.binds.iter();
+        let changed = binds.filter(|(name, group)| written.get(*name) != Some(group));
+        let binds = changed.map(|(name, group)| RejectedBind {
+            name: name.clone(),
+            service: group.service.clone(),
+        });
+        Some(binds.collect())
+    }
+
     /// Records the binds that are still not on disk, once no partial update remains.
     pub(crate) fn record_rejected_binds(&mut self) {
-        if let (Work::Idle, Some(on_disk), Some(rejected)) =
-            (&self.work, &self.on_disk, &mut self.unwritten)
-            && rejected
-                .error
-                .as_ref()
-                .is_some_and(UpdateError::is_invalid_input)
+        if let (Work::Idle, Some(binds)) = (&self.work, self.unwritten_binds())
+            && let Some(rejected) = &mut self.unwritten
         {
-            let written = &on_disk.update.cluster_state.binds;
-            let binds = rejected.update.cluster_state.binds.iter();
-            rejected.rejected_binds = binds
-                .filter(|(name, group)| written.get(*name) != Some(group))
-                .map(|(name, group)| RejectedBind {
-                    name: name.clone(),
-                    service: group.service.clone(),
-                })
-                .collect();
+            rejected.rejected_binds = binds;
         }
     }
 

@@ -1,7 +1,8 @@
-//! Finds the program's own error in the history of the Pod on which a change failed.
+//! Finds the program's own error in the status and the history of the Pod on which a change failed.
 
 use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_service::history::{Change, ChangeAction, ChangeResult, HookRun};
+use kubesup_service::status_body::ConfigurationBody;
 use kubesup_settings::Hook;
 
 /// Maximum number of lines of the program's error. The last lines usually name the cause.
@@ -40,9 +41,32 @@ pub(crate) fn program_error(
     output.or(explanation.map(last_lines)).unwrap_or_default()
 }
 
+/// Returns the error behind a Pod's rejection. `is_final` is set if a Secret or a watched file is the cause.
+pub(super) fn current_error(
+    status: ConfigurationBody,
+    history: &[Change],
+    is_final: bool,
+) -> Vec<String> {
+    let mut errors = status.rejections;
+    errors.retain(|line| status.failures.iter().all(|it| it.message != *line));
+    // Only the history has the output of a reload or of a broken program.
+    if status.reconfigure_failure.is_some() || (is_final && errors.is_empty()) {
+        return latest_error(history);
+    }
+    last_lines(errors)
+}
+
 /// Returns the most recent error in a Pod's history, for a failure that belongs to no edit of the ConfigMaps.
+///
+/// Ignores the errors of earlier revisions. Also ignores a rejection, unless it prevented a change of leadership,
+/// because the history does not show when a rejection has ended.
 pub(super) fn latest_error(history: &[Change]) -> Vec<String> {
-    let mut errors = history.iter().map(|change| {
+    let mut revisions = history.split_inclusive(|it| {
+        it.revision.is_some() && !matches!(it.action, ChangeAction::Reject | ChangeAction::Start)
+    });
+    let changes = revisions.next().into_iter().flatten();
+    let changes = changes.filter(|it| it.action != ChangeAction::Reject || it.leadership.is_some());
+    let mut errors = changes.map(|change| {
         last_output(std::iter::once(change))
             .unwrap_or_else(|| last_lines(explanation(&change.result, "")))
     });
@@ -120,6 +144,19 @@ mod tests {
         changes.splice(..0, [exit("unrelated"), rejected]);
         assert_eq!(error(&changes), ["typo"]);
         assert_eq!(program_error(&[], revision, "known"), [""; 0]);
+    }
+
+    #[test]
+    fn fixed_errors_are_not_current() {
+        let failed =
+            |action| json!({"action": action, "result": {"state": "failed", "errors": [action]}});
+        let fix = json!({"revision": "new", "action": "reconfigure"});
+        let history = [failed("reject"), fix, failed("restart")].map(|it| parse(&it));
+        let error =
+            |history, is_final| current_error(ConfigurationBody::default(), history, is_final);
+        assert_eq!(error(&history, true), [""; 0]);
+        assert_eq!(error(&history[2..], true), ["restart"]);
+        assert_eq!(error(&history[2..], false), [""; 0]);
     }
 
     #[test]

@@ -11,14 +11,14 @@ use kubesup_rollout::{
     ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutState, Summary, Update, Verdict, Wait,
     WorkloadRef,
 };
+use kubesup_service::history::Change;
 use kubesup_service::status_body::StatusBody;
 use kubesup_settings::{ObjectKind, Settings, printable, truncate};
 use kubesup_state::rbac::{self, ROLLOUT_WRITES};
-use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Action, Arguments};
-use super::program_error::{latest_error, program_error};
+use super::program_error::{current_error, latest_error, program_error};
 use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
@@ -207,7 +207,9 @@ impl<'a> SelectedGroup<'a> {
             (Verdict::Failed, Some(failure)) => {
                 program_error(&history(&failure.pod).await, group.target, &failure.reason)
             }
-            (Verdict::Rejected { pod, .. }, _) => latest_error(&history(pod).await),
+            (Verdict::Rejected { pod, rejection }, _) if let Some(it) = self.status(pod).await => {
+                current_error(it.configuration, &history(pod).await, rejection.is_final)
+            }
             (Verdict::NoLeader(pods), _) if let Some(pod) = pods.first() => {
                 latest_error(&history(pod).await)
             }
@@ -325,8 +327,11 @@ impl<'a> SelectedGroup<'a> {
                 output: Vec::new(),
             });
         }
-        let status = self.query(name, "/v1/status").await?;
-        Diagnosis::of_status(&serde_json::from_str(&status).ok()?)
+        Diagnosis::of_status(&self.status(name).await?)
+    }
+
+    async fn status(&self, pod: &str) -> Option<StatusBody<Change>> {
+        serde_json::from_str(&self.query(pod, "/v1/status").await?).ok()
     }
 
     async fn is_stable(&self, revision: ConfigMapRevisionId) -> bool {
@@ -336,8 +341,7 @@ impl<'a> SelectedGroup<'a> {
 
     /// Fails with the reason why a ready Pod takes no part in the rollout, if the Pod reports one.
     pub(super) async fn explain_silence(&self, pod: &str) -> Result<(), Failure> {
-        let text = self.query(pod, "/v1/status").await.unwrap_or_default();
-        let Ok(status) = serde_json::from_str::<StatusBody<IgnoredAny>>(&text) else {
+        let Some(status) = self.status(pod).await else {
             return Ok(());
         };
         let Some(rollout) = status.rollout else {
