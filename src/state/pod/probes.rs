@@ -32,7 +32,7 @@ impl Probes {
             let mut liveness = container.liveness_probe.as_ref().map(timing);
             // The Pod stays ready, and the container gets no signal, until its `preStop` hook has ended.
             if let Some(liveness) = &mut liveness {
-                liveness.time_to_fail += pre_stop_sleep(container).unwrap_or_default();
+                liveness.time_to_fail += pre_stop_duration(container).unwrap_or_default();
             }
             container.readiness_probe.iter().map(timing).chain(liveness)
         });
@@ -64,10 +64,14 @@ impl ProbeTiming {
     }
 }
 
-/// Returns the duration of a `preStop` hook with the `sleep` action. The duration of other hooks is unknown.
-fn pre_stop_sleep(container: &Container) -> Option<Duration> {
+/// Returns the duration of a `preStop` hook. Assumes the default grace period for an action other than `sleep`.
+///
+/// The Pod's own grace period is a strict limit, but is often many minutes, which would delay every good edit twice.
+fn pre_stop_duration(container: &Container) -> Option<Duration> {
     let hook = container.lifecycle.as_ref()?.pre_stop.as_ref()?;
-    Some(seconds(hook.sleep.as_ref()?.seconds.try_into().ok(), 0))
+    let sleep = hook.sleep.as_ref();
+    let duration = sleep.map_or(super::DEFAULT_GRACE_SECONDS, |it| it.seconds);
+    Some(seconds(duration.try_into().ok(), 0))
 }
 
 fn seconds(field: Option<i32>, default: u32) -> Duration {
@@ -91,14 +95,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pre_stop_sleep_delays_only_liveness_verdict() {
-        let pod = json!({"spec": {"containers": [{
-            "name": "a", "readinessProbe": {}, "livenessProbe": {},
-            "lifecycle": {"preStop": {"sleep": {"seconds": 5}}},
-        }]}});
-        let pod = serde_json::from_value(pod).expect("a Pod");
-        let all = Probes::of(&pod, &Container::default()).all;
-        let times: Vec<_> = all.iter().map(|it| it.time_to_fail.as_secs()).collect();
-        assert_eq!(times, [31, 36]);
+    fn pre_stop_hook_delays_only_liveness_verdict() {
+        for (hook, liveness) in [
+            (json!(null), 31),
+            (json!({"sleep": {"seconds": 5}}), 36),
+            (json!({"exec": {"command": ["sleep", "15"]}}), 61),
+            (json!({"httpGet": {"port": 80}}), 61),
+        ] {
+            let pod = json!({"spec": {"terminationGracePeriodSeconds": 300, "containers": [{
+                "name": "a", "readinessProbe": {}, "livenessProbe": {}, "lifecycle": {"preStop": hook},
+            }]}});
+            let pod = serde_json::from_value(pod).expect("a Pod");
+            let all = Probes::of(&pod, &Container::default()).all;
+            let times: Vec<_> = all.iter().map(|it| it.time_to_fail.as_secs()).collect();
+            assert_eq!(times, [31, liveness], "{hook}");
+        }
     }
 }
