@@ -607,3 +607,37 @@ fn verify_invalid_file_without_check(program: &Program) {
     workload.wait_served(&kubesup, expected);
     assert_eq!(kubesup.main_pid(), pid, "{}", kubesup.log());
 }
+
+#[test]
+#[ignore = "needs nginx: run make test-system"]
+#[expect(clippy::disallowed_methods, reason = "sh is a child of the test")]
+fn leader_guide_hook_passes_only_valid_staged_file() {
+    let blocks = files(BlockKind::Kustomization);
+    let hook = blocks.iter().find(|it| it.text.contains("check.conf"));
+    let hook = &hook.expect("the leader guide's check hook").text;
+    for (directory, staged, error) in [
+        ("conf.d", "", None),
+        ("conf.d", "typo;", Some("unknown directive")),
+        ("http.d", "typo;", Some("does not include")),
+    ] {
+        let dir = TestDir::new();
+        let root = dir.path().display().to_string();
+        let main = format!(
+            "pid {root}/pid; error_log stderr; events {{}} include {root}/{directory}/*.conf;"
+        );
+        dir.write("nginx.conf", &main)
+            .write(&format!("{directory}/default.conf"), "")
+            .write("staged/default.conf", staged);
+        let script = hook
+            .replace("/etc/nginx", &root)
+            .replace("{{pkg.svc_config_path}}", &format!("{root}/staged"));
+        let output = Command::new("sh")
+            .args(["-c", &script])
+            .env("PATH", network::path())
+            .output()
+            .expect("sh");
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.success(), error.is_none(), "{log}");
+        assert!(log.contains(error.unwrap_or_default()), "{log}");
+    }
+}
