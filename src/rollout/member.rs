@@ -339,7 +339,7 @@ impl Member {
                     self.since.latest = now;
                     self.client.config_maps_changed();
                 }
-                self.track_promotion(&local);
+                self.track_promotion(&local, now);
                 self.local = local;
             }
             Input::Peers(peers) => self.roster.set_peers(peers),
@@ -408,8 +408,8 @@ impl Member {
         if has_slot && self.since.slot.is_none() && !(self.is_down() && self.can_fail_target()) {
             self.baseline = self.next_baseline();
         }
-        // A Secret can reuse the slot with which the member has recovered.
-        if has_slot && self.admits_secrets() && !self.is_down() {
+        // A Secret or a restart can reuse the slot with which the member has recovered.
+        if has_slot && (self.admits_secrets() || self.may_restart()) && !self.is_down() {
             self.baseline = Baseline::Working;
         }
         track(&mut self.since.slot, has_slot, now);

@@ -109,6 +109,8 @@ pub struct Local {
     pub progress: Option<(u64, AttemptProgress)>,
     /// The program's health.
     pub health: MemberHealth,
+    /// Whether the last health check failed. `health` changes only at `health-check-threshold`.
+    pub fails_check: bool,
     /// Whether a planned restart is waiting or draining. Clear this when `health` changes to `Starting`.
     pub wants_restart: bool,
     /// Whether this member holds the Lease.

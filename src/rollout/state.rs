@@ -195,7 +195,7 @@ pub enum Role {
     /// No other variant applies.
     Follower,
     /// The program is promoted, and has passed a health check since. In a [`Row`], it has also led with the
-    /// row's revision for a stability window.
+    /// row's revision for a stability window, and has passed its last check.
     Leader,
     /// The member's last term ended because its program did not work as the leader.
     FailedLeader,

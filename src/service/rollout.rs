@@ -359,6 +359,7 @@ impl Rollout {
             secret_changes,
             progress: progress.map(|(attempt, report)| (*attempt, to_progress(report))),
             health,
+            fails_check: matches!(facts.program.condition(), Condition::Failing(_)),
             wants_restart: wants_slot || is_restarting,
             leader: facts.leadership.leader_term().is_some(),
             role: facts.leadership.rollout_role(facts.program),

@@ -215,13 +215,15 @@ impl Member {
     /// Returns whether the attempted revision turned out to need a restart that the group cannot afford. The member
     /// then frees its slot, because an unavailable member may need it.
     fn must_withdraw(&self, attempt: &Attempt) -> bool {
-        !attempt.has_worked()
-            && self.local.wants_restart
-            && !self.may_restart()
-            && self
-                .slot()
-                .is_some_and(|row| row.revision == attempt.revision())
-            && self.group().is_some_and(|it| !self.can_spare(it))
+        let must_wait = match (self.group(), self.slot()) {
+            (Some(group), Some(row)) => {
+                row.revision == attempt.revision() && !self.can_spare(group)
+            }
+            (Some(_), None) => false,
+            // The member took the edit as a possible fix, and has recovered without it.
+            (None, _) => self.written() != Some(attempt.revision()),
+        };
+        must_wait && !attempt.has_worked() && self.local.wants_restart && !self.may_restart()
     }
 
     /// The part of [`Member::choose`] for a container that has not been healthy yet.

@@ -237,8 +237,7 @@ impl Member {
             return;
         }
         let has_passed = self.has_passed_window(now);
-        let was_down = self.baseline.is_down();
-        let is_repaired = was_down && self.is_canary(group);
+        let is_repaired = self.baseline.is_down() && self.is_canary(group);
         match group.stage {
             Stage::Canary | Stage::Repairing if has_passed && !self.is_workload_updating() => {
                 (group.stage, group.canary) = (Stage::Proven, None);
@@ -251,7 +250,7 @@ impl Member {
                     was_down: false,
                 });
             }
-            Stage::Failed(_) if was_down && self.state.is_retrying() => {
+            Stage::Failed(_) if self.state.is_retrying() => {
                 group.stage = Stage::Repairing;
                 group.canary = Some(Canary {
                     pod: self.config.id,
@@ -431,6 +430,10 @@ impl Member {
         if is_useless || self.is_finished(group, held?, now) {
             return None;
         }
+        // The restart is over, and the group may not be able to afford another one.
+        if self.ready_since().is_some() {
+            return Some(Slot::Reload);
+        }
         held
     }
 
@@ -543,7 +546,8 @@ impl Member {
         let is_running = group.rows.iter().all(|(id, row)| {
             row.slot.is_none() && (!row.exit_fails || self.roster.is_available(*id))
         });
-        if self.attempted() != Some(group.target) || self.ready_since().is_none() {
+        let works = self.ready_since().is_some() && !self.local.fails_check;
+        if self.attempted() != Some(group.target) || !works {
             return;
         }
         let has_ended = match group.stage {

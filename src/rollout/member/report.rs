@@ -12,6 +12,10 @@ use crate::{
 impl Member {
     /// Returns the evidence for the attempted revision, from the results of the service, the Pod and the group.
     pub(super) fn evidence(&self, revision: ConfigMapRevisionId) -> Option<Evidence> {
+        // The program may have worked only until it had to start with the revision.
+        if self.cause() == Some(Cause::Exit) {
+            return None;
+        }
         let (reported, mut results) = self.local.results?;
         results.has_failed_start = self.failed_start == Some(revision);
         results.is_revert = self
@@ -110,7 +114,7 @@ impl Member {
     pub(super) fn role(&self, revision: ConfigMapRevisionId, now: Duration) -> Option<Role> {
         let has_led = self.attempted() == Some(revision) && self.has_led_for_window(now);
         Some(match self.local.role? {
-            Role::Leader if has_led => Role::Leader,
+            Role::Leader if has_led && !self.local.fails_check => Role::Leader,
             _ if self.has_failed_promotion => Role::FailedLeader,
             _ => Role::Follower,
         })
@@ -125,14 +129,15 @@ impl Member {
     }
 
     /// Follows the result of each promotion. `next` is about to replace the last report.
-    pub(super) fn track_promotion(&mut self, next: &Local) {
+    pub(super) fn track_promotion(&mut self, next: &Local, now: Duration) {
         let is_edited =
             next.latest != self.local.latest || next.secret_changes != self.local.secret_changes;
         if is_edited {
             self.has_failed_promotion = false;
         } else if next.role == Some(Role::FailedLeader) && next.role != self.local.role {
             // The crash of a working leader is an ordinary failover, and a change that is waiting may be the fix.
-            let has_led = self.row().is_some_and(|row| row.role == Some(Role::Leader));
+            let has_led = self.has_led_for_window(now)
+                || self.row().is_some_and(|row| row.role == Some(Role::Leader));
             self.has_failed_promotion = !has_led && self.written() == self.latest();
         }
     }

@@ -351,7 +351,7 @@ impl World {
     }
 
     /// Returns whether the Pod's program can serve requests now.
-    fn works(&self, pod: &Pod) -> bool {
+    pub fn works(&self, pod: &Pod) -> bool {
         self.is_intact(pod) && self.has_needed_peers(pod)
     }
 

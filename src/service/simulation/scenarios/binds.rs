@@ -5,7 +5,7 @@ use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use crate::secs;
 use crate::world::Edit::{New, Old, Rejected, Unhealthy};
-use crate::world::{CHART, Change, Excuse, Reload, SETUP, Setup, World};
+use crate::world::{CHART, Change, Excuse, ProbeTarget, Reload, SETUP, Setup, World};
 
 const SLOW_DRAIN: Setup = Setup {
     has_binds: true,
@@ -126,4 +126,39 @@ fn reload_for_endpoints_loads_mounted_secret_without_slot() {
     world.replace_backends();
     world.assert_settles(Complete, Old);
     assert_eq!(*world.excuses(), [Excuse::MountedSecret].into());
+}
+
+/// A program that restarts for its endpoints, and keeps its slot for a while afterward.
+const RESTARTING: Setup = Setup {
+    has_binds: true,
+    reload: Reload::Restart,
+    min_ready_seconds: 20,
+    ..SETUP
+};
+
+#[test]
+fn second_restart_with_one_slot_waits_for_unavailable_peer() {
+    let mut world = World::new(RESTARTING);
+    world.replace_backends();
+    world.run(10);
+    world.change(Change::CrashLoop((world.log.restarts[0] + 1) % 3));
+    world.run(16);
+    world.replace_backends();
+    world.run(10);
+    assert_eq!(world.log.fewest_working, Some(2));
+}
+
+#[test]
+fn recovered_member_keeps_slot_during_second_restart() {
+    let mut world = World::new(Setup {
+        probe_target: ProbeTarget::Port,
+        ..RESTARTING
+    });
+    world.replace_backends();
+    world.run(2);
+    world.change(Change::Crash(world.log.restarts[0]));
+    world.run(27);
+    world.replace_backends();
+    world.settle();
+    assert!(world.excuses().is_empty());
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kubesup_rollout::MaxUnavailable::Count;
+use kubesup_rollout::RolloutPhase::Failed;
 
 use crate::secs;
 use crate::world::Edit::{
@@ -10,7 +11,7 @@ use crate::world::Edit::{
     Typo, Unhealthy, Unready,
 };
 use crate::world::{
-    Access, Change, Channel, Excuse, Image, ProbeTarget, Reload, SETUP, SecretSource, Setup,
+    Access, Change, Channel, Excuse, Image, Needs, ProbeTarget, Reload, SETUP, SecretSource, Setup,
     Strategy, World,
 };
 
@@ -377,4 +378,86 @@ fn check_hook_stalls_release_that_crashes_leader() {
         (world.leader(), world.log.fewest_working),
         (leader, Some(3))
     );
+}
+
+#[test]
+fn start_that_exits_is_no_evidence() {
+    let setup = Setup {
+        reload: Reload::Signal,
+        ..BASE
+    };
+    let changes = [
+        (Change::Edit(Typo), 150_000),
+        (Change::Exit(1), 10_000),
+        (Change::Edit(NeedsV2), 0),
+    ];
+    assert_schedule(setup, 0, &changes);
+}
+
+#[test]
+fn failed_check_delays_end_of_rollout() {
+    let setup = Setup {
+        replicas: 2,
+        reload: Reload::Restart,
+        min_ready_seconds: 10,
+        has_leader: true,
+        probe: secs(5),
+        write_time: Duration::from_millis(100),
+        check_time: Duration::from_millis(1500),
+        ..EXITING_CHART
+    };
+    let mut world = World::new(setup);
+    world.change(Change::Edit(SlowlyHarmful));
+    world.assert_settles(Failed, Old);
+}
+
+#[test]
+fn gate_waits_while_new_leader_fails_its_check() {
+    let setup = Setup {
+        reload: Reload::Signal,
+        has_leader: true,
+        probe_target: ProbeTarget::Port,
+        ..BASE
+    };
+    let mut world = World::new(setup);
+    world.change(Change::Crash(world.leader().unwrap()));
+    world.within(30, |it| it.leader().is_some());
+    world.run(12);
+    world.change(Change::Break(world.leader().unwrap()));
+    world.run(10);
+    assert!(world.excuses().is_empty());
+}
+
+#[test]
+fn pod_that_becomes_ready_withdraws_edit_without_slot() {
+    let setup = Setup {
+        reload: Reload::Restart,
+        strategy: Strategy::Replace,
+        check_time: Duration::from_millis(1500),
+        ..BASE
+    };
+    let mut world = World::new(setup);
+    world.change(Change::Rename(Old));
+    world.within(30, |it| it.pods.get(3).is_some_and(|pod| it.works(pod)));
+    // The program has then passed a health check, but the Pod is not ready yet.
+    world.advance(Duration::from_millis(1500), |_| false);
+    world.change(Change::Edit(Unready));
+    world.settle();
+    assert_eq!(world.pods[3].loaded(), Some(Old));
+}
+
+#[test]
+fn promote_restores_quorum_despite_crashing_member() {
+    let setup = Setup {
+        reload: Reload::Restart,
+        needs: Needs::Majority,
+        ..BASE
+    };
+    let mut world = World::new(setup);
+    world.change(Change::CrashLoop(0));
+    world.change(Change::Obsolete(Old));
+    world.change(Change::Edit(Newer));
+    world.within(90, |it| it.group().failure().is_some());
+    world.change(Change::Promote);
+    world.within(10, |it| it.working().count() == 2);
 }

@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::Guarantee::{
-    self, Budget, Converges, Floor, GetsLeader, NewPodStarts, NoEditDuringUpdate, NoSecretRollback,
-    OneCanary, OneLeader, Recovers, RoleLabel, RollsBack, ServesGoodEdit, StableLeader,
-    StableWorks, TrueSuccess, UpToDate,
+    self, Budget, Converges, Floor, GetsLeader, KeepsQuorum, NewPodStarts, NoEditDuringUpdate,
+    NoSecretRollback, OneCanary, OneLeader, Recovers, RoleLabel, RollsBack, ServesGoodEdit,
+    StableLeader, StableWorks, TrueSuccess, UpToDate,
 };
 use super::group::FAILOVER;
 use super::pod::Pod;
@@ -80,7 +80,11 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
         &[OneLeader, RoleLabel, GetsLeader, StableLeader, TrueSuccess],
     ),
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
-    (Excuse::UndetectedHarm, 16, &[RollsBack, StableWorks]),
+    (
+        Excuse::UndetectedHarm,
+        16,
+        &[RollsBack, StableWorks, KeepsQuorum],
+    ),
     (Excuse::UntestedLeader, 1, &[RollsBack]),
     (Excuse::NoWitness, 5, &[RollsBack]),
     (Excuse::RecentFault, 6, &[TrueSuccess]),
@@ -198,6 +202,8 @@ impl World {
             Excuse::UnconfirmedReload => {
                 self.is_ignored(latest) || targets.iter().any(|it| self.is_ignored(*it))
             }
+            // A rolling update also continues as soon as the previous Pod is available.
+            Excuse::UndetectedHarm if guarantee == KeepsQuorum => self.has_ready_canary_crashed(),
             Excuse::UndetectedHarm if guarantee == StableWorks => {
                 // A rolling update needs no stability window.
                 let is_released = self
@@ -241,6 +247,7 @@ impl World {
 
             Excuse::Coincidence => self.is_coincidence(),
             Excuse::UndoneRelease => setup.has_canary && self.is_release_undone(),
+            // A rolling update also stalls, because its first new Pod cannot become ready without the quorum.
             Excuse::UnavailablePeer if guarantee == Recovers => {
                 setup.has_canary
                     && setup.needs == Needs::Majority
@@ -254,6 +261,21 @@ impl World {
             Excuse::StateOverridden => self.is_overridden(guarantee),
             Excuse::NoAccess => self.lacks_access(guarantee, pod),
         }
+    }
+
+    /// Returns whether a canary that was ready has run out of memory while Secrets or endpoints restart the others.
+    fn has_ready_canary_crashed(&self) -> bool {
+        let has_restarts = self.setup.has_binds
+            || self
+                .history
+                .has(self.history.settled_at, |it| it == Change::Secret);
+        let mut canaries = self
+            .active()
+            .filter(|(_, it)| it.history.files.last() == Some(&Edit::OutOfMemory));
+        let has_crashed = canaries
+            .next()
+            .is_some_and(|(_, it)| it.history.written_at < it.history.crashed_at);
+        has_restarts && has_crashed && canaries.next().is_none()
     }
 
     fn is_release_undone(&self) -> bool {
