@@ -268,7 +268,8 @@ impl Verifier {
         }
         let is_starting = input.condition == Condition::Starting;
         // Later restarts, such as those of a leader that keeps stepping down, must not extend the timeout.
-        let is_suspended = input.awaits_kubelet || (input.awaits_restart && self.loaded.is_none());
+        let is_loaded = is_written && self.loaded.is_some();
+        let is_suspended = input.awaits_kubelet || (input.awaits_restart && !is_loaded);
         let is_timed = (is_starting || self.awaits_health()) && !is_suspended;
         self.deadline = is_timed.then(|| self.deadline.unwrap_or(now + input.timeout));
         let is_overdue = self.deadline.is_some_and(|at| at <= now);

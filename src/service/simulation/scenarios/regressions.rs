@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kubesup_rollout::MaxUnavailable::Count;
-use kubesup_rollout::RolloutPhase::Failed;
+use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use crate::secs;
 use crate::world::Edit::{
@@ -460,4 +460,17 @@ fn promote_restores_quorum_despite_crashing_member() {
     world.within(90, |it| it.group().failure().is_some());
     world.change(Change::Promote);
     world.within(10, |it| it.working().count() == 2);
+}
+
+#[test]
+fn wait_for_restart_slot_does_not_fail_edit() {
+    let mut world = World::new(Setup {
+        reload: Reload::Restart,
+        check_time: secs(1),
+        ..BASE
+    });
+    world.change(Change::Edit(New));
+    world.within(10, |it| it.group().canary.is_some());
+    world.change(Change::Access(Access::ReadOnly, 70));
+    world.assert_settles(Complete, New);
 }

@@ -13,6 +13,7 @@ use super::Guarantee::{
 use super::group::FAILOVER;
 use super::pod::Pod;
 use super::{Access, Change, Edit, Needs, Reload, SecretSource, World};
+use crate::secs;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
@@ -77,7 +78,14 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (
         Excuse::IgnoredRole,
         2,
-        &[OneLeader, RoleLabel, GetsLeader, StableLeader, TrueSuccess],
+        &[
+            OneLeader,
+            RoleLabel,
+            GetsLeader,
+            StableLeader,
+            TrueSuccess,
+            RollsBack,
+        ],
     ),
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
     (
@@ -114,6 +122,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             Converges,
             Recovers,
             UpToDate,
+            TrueSuccess,
         ],
     ),
     (
@@ -135,6 +144,15 @@ impl Excuse {
     /// Returns the number of schedules in 1000 that may need the excuse.
     pub fn limit(self) -> usize {
         EXCUSES.iter().find(|it| it.0 == self).unwrap().1
+    }
+}
+
+impl Pod {
+    /// Returns whether the probe passes during a restart that began before the Pod could know that it works.
+    fn is_ready_in_early_restart(&self) -> bool {
+        self.history.restarts_early
+            && self.is_available()
+            && self.program().is_some_and(|it| it.is_leaving)
     }
 }
 
@@ -218,6 +236,7 @@ impl World {
                 !(self.can_return_to(*it)
                     || setup.has_canary && (is_detected || it.harms_only_leader()))
             }),
+            Excuse::IgnoredRole if guarantee == RollsBack && setup.needs != Needs::Leader => false,
             Excuse::IgnoredRole => self
                 .pods
                 .iter()
@@ -258,6 +277,10 @@ impl World {
                 let needs_peers = setup.reload == Reload::Restart || self.secret() > 0;
                 setup.has_canary && needs_peers && self.working().count() < self.spec.replicas
             }
+            Excuse::StateOverridden if guarantee == TrueSuccess => {
+                self.is_overridden(guarantee)
+                    && pod.is_some_and(|it| it.loaded().is_none() && self.starts_with_latest(it))
+            }
             Excuse::StateOverridden => self.is_overridden(guarantee),
             Excuse::NoAccess => self.lacks_access(guarantee, pod),
         }
@@ -292,7 +315,7 @@ impl World {
             Budget => self
                 .active()
                 .any(|(_, it)| self.is_disrupted(it) && self.is_fresh(it, it.history.disrupted_at)),
-            Floor if self.active().any(|(_, it)| self.is_ready_while_leaving(it)) => true,
+            Floor if self.active().any(|(_, it)| it.is_ready_in_early_restart()) => true,
             _ => pod.is_some_and(|it| self.is_fresh(it, self.now)),
         }
     }
@@ -351,16 +374,6 @@ impl World {
         }
     }
 
-    /// Returns whether the probe has passed although the Pod began a restart while it was unavailable.
-    fn is_ready_while_leaving(&self, pod: &Pod) -> bool {
-        // A probe of the port also passes a program that hangs before it has ever worked.
-        let is_stuck = pod.is_hung() && pod.history.recovered_at.is_zero();
-        pod.program().is_some_and(|it| it.is_leaving)
-            && pod.is_available()
-            && !self.is_disrupted(pod)
-            && (is_stuck || self.is_fresh(pod, self.now))
-    }
-
     /// Returns whether the program has ignored the latest edit, or a rollback during which it stays a healthy follower.
     fn keeps_previous_edit(&self, pod: &Pod) -> bool {
         let (Some(files), Some(loaded)) = (pod.files(), pod.loaded()) else {
@@ -395,31 +408,31 @@ impl World {
                 .all(|it| it.history.proven.is_none() && it.history.witnessed != latest)
     }
 
+    /// Returns whether the program has started with the latest edit and Secret, even if it is not running yet.
+    fn starts_with_latest(&self, pod: &Pod) -> bool {
+        pod.program().is_some_and(|it| {
+            (it.content.edit, it.content.secret) == (self.latest(), self.secret())
+        })
+    }
+
     fn has_recent_fault(&self, pod: &Pod) -> bool {
         if !self.is_current(pod) {
             let has_exited =
                 pod.loaded().is_none() && self.now <= pod.history.crashed_at + self.setup.probe;
             // A failover can also restart a follower.
-            let is_restarting = (pod.history.is_changing_role || self.restarts_without_slots())
-                && pod.program().is_some_and(|it| {
-                    (it.content.edit, it.content.secret) == (self.latest(), self.secret())
-                });
+            let is_restarting = pod.history.is_changing_role && self.starts_with_latest(pod);
             return pod.is_lost || is_restarting || (has_exited && self.is_good(self.latest()));
         }
-        self.history
+        let leaderless = self.now.saturating_sub(self.history.led_at);
+        let has_fault = self
+            .history
             .has(self.now.saturating_sub(FAILOVER), |mut it| {
                 it.pod().is_some() || matches!(it, Change::Outage(_) | Change::Obsolete(_))
-            })
-            && self.now < self.history.led_at + FAILOVER
-    }
-
-    /// Returns whether endpoints restart programs without slots, because a settled group has only been promoted.
-    fn restarts_without_slots(&self) -> bool {
-        let history = &self.history;
-        self.setup.has_binds
-            && self.setup.reload == Reload::Restart
-            && history.has(history.settled_at, |it| it == Change::Promote)
-            && !history.has(history.settled_at, |it| it != Change::Promote)
+            });
+        // During a rollout, a health check runs every two seconds, and the leader writes last.
+        let is_unchecked =
+            self.latest() == Edit::SlowlyHarmful && leaderless < secs(3) + self.view_delay();
+        is_unchecked || (has_fault && leaderless < FAILOVER)
     }
 
     fn is_coincidence(&self) -> bool {
@@ -436,9 +449,7 @@ impl World {
             .failed_at
             .get(&latest)
             .is_some_and(|at| history.settled_at <= *at);
-        let lost_access = history.has(history.edited_at, |it| matches!(it, Change::Access(..)));
-        let has_waited = lost_access && setup.reload == Reload::Restart;
-        setup.has_canary && (has_failed || has_waited) && self.active().any(is_alternative)
+        setup.has_canary && has_failed && self.active().any(is_alternative)
     }
 
     fn has_overdue_restart(&self, pod: &Pod) -> bool {
@@ -459,8 +470,7 @@ impl World {
         let setup = self.setup;
         let waits = setup.has_check_setting()
             && (setup.reload == Reload::Signal || setup.has_binds || setup.has_leader);
-        let delay =
-            self.view_delay() + setup.update_time() + crate::secs(if waits { 10 } else { 0 });
+        let delay = self.view_delay() + setup.update_time() + secs(if waits { 10 } else { 0 });
         self.history
             .updating_since
             .is_none_or(|at| self.now < at + delay)

@@ -186,6 +186,10 @@ impl World {
         if disruption == Disruption::Reload && previous == Some(content) {
             return;
         }
+        if disruption == Disruption::Restart {
+            self.pods[index].history.restarts_early =
+                !self.has_worked(&self.pods[index], self.view_delay());
+        }
         // A change of leadership cannot wait for a slot.
         let role = content.role;
         let is_changing_role =

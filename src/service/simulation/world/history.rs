@@ -111,6 +111,8 @@ pub struct PodHistory {
     pub setbacks: u32,
     /// Whether the last reload or restart only changed the role.
     pub is_changing_role: bool,
+    /// Whether it was a restart that began while the Pod did not work, or had only just begun to work.
+    pub restarts_early: bool,
     /// Whether it was for endpoints or a role, and also loaded a Secret from the kubelet's volume.
     pub loads_mounted_secret: bool,
     /// Whether it was for endpoints that had waited for `rollout-timeout`.
