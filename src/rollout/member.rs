@@ -470,10 +470,9 @@ impl Member {
                 if !is_new && awaits_reload && attempt.in_use_since.is_none() =>
             {
                 self.baseline = Baseline::Working;
-                MemberState::Trying {
-                    attempt,
-                    previous: None,
-                }
+                let written = self.local.written.clone();
+                let previous = written.filter(|it| it.id() != attempt.revision());
+                MemberState::Trying { attempt, previous }
             }
             MemberState::Starting(attempt) if !is_new => MemberState::Steady(attempt),
             MemberState::Trying { attempt, .. } if is_own_copy && attempt.has_worked() => {

@@ -219,9 +219,8 @@ impl Member {
             (Some(group), Some(row)) => {
                 row.revision == attempt.revision() && !self.can_spare(group)
             }
-            (Some(_), None) => false,
-            // The member took the edit as a possible fix, and has recovered without it.
-            (None, _) => self.written() != Some(attempt.revision()),
+            // The member took the edit while it was starting or failing, and now needs a slot for it.
+            _ => self.written() != Some(attempt.revision()),
         };
         must_wait && !attempt.has_worked() && self.local.wants_restart && !self.may_restart()
     }

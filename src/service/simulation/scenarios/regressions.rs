@@ -436,14 +436,18 @@ fn pod_that_becomes_ready_withdraws_edit_without_slot() {
         check_time: Duration::from_millis(1500),
         ..BASE
     };
-    let mut world = World::new(setup);
-    world.change(Change::Rename(Old));
-    world.within(30, |it| it.pods.get(3).is_some_and(|pod| it.works(pod)));
-    // The program has then passed a health check, but the Pod is not ready yet.
-    world.advance(Duration::from_millis(1500), |_| false);
-    world.change(Change::Edit(Unready));
-    world.settle();
-    assert_eq!(world.pods[3].loaded(), Some(Old));
+    // The edit arrives before or after the program's first health check, and the Pod is not ready yet.
+    for (release, delay) in [(Change::Image(Image::V2), 800), (Change::Rename(Old), 1500)] {
+        let mut world = World::new(setup);
+        world.change(release);
+        world.within(30, |it| it.pods.get(3).is_some_and(|pod| it.works(pod)));
+        world.advance(Duration::from_millis(delay), |_| false);
+        world.change(Change::Edit(Unready));
+        world.run(5);
+        world.change(Change::Secret);
+        world.settle();
+        assert_eq!(world.pods[3].loaded(), Some(Old));
+    }
 }
 
 #[test]
