@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use super::Guarantee::{
     self, Budget, Converges, Floor, GetsLeader, KeepsQuorum, NewPodStarts, NoEditDuringUpdate,
-    NoSecretRollback, OneCanary, OneLeader, Recovers, RoleLabel, RollsBack, ServesGoodEdit,
-    StableLeader, StableWorks, TrueSuccess, UpToDate,
+    NoSecretRollback, OneCanary, OneLeader, Recovers, ReplacesHungLeader, RoleLabel, RollsBack,
+    ServesGoodEdit, StableLeader, StableWorks, TrueSuccess, UpToDate,
 };
 use super::group::FAILOVER;
 use super::pod::Pod;
@@ -62,7 +62,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (
         Excuse::StalledUpdate,
         3,
-        &[RollsBack, ServesGoodEdit, UpToDate],
+        &[Recovers, RollsBack, ServesGoodEdit, UpToDate],
     ),
     (Excuse::StaleView, 4, &[Floor, NoEditDuringUpdate]),
     (
@@ -80,6 +80,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
         2,
         &[
             OneLeader,
+            ReplacesHungLeader,
             RoleLabel,
             GetsLeader,
             StableLeader,
@@ -174,13 +175,17 @@ impl World {
     fn applies(&self, excuse: Excuse, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
         let (history, setup, latest) = (&self.history, self.setup, self.latest());
         let targets = match pod {
-            // A member of a quorum also depends on the rollbacks of the others.
-            Some(pod) if !setup.has_canary && setup.needs != Needs::Majority => {
-                &pod.history.targets
-            }
+            // A follower or a member of a quorum also depends on the rollbacks of the others.
+            Some(pod) if !setup.has_canary && setup.needs == Needs::Nothing => &pod.history.targets,
             _ => &history.targets,
         };
         match excuse {
+            // Only a Pod that works misses the fix, such as a follower whose edit would harm it as the leader.
+            Excuse::StalledUpdate
+                if guarantee == Recovers && !pod.is_some_and(|it| self.works(it)) =>
+            {
+                false
+            }
             Excuse::StalledUpdate => {
                 // The old Pods can already be gone when the last new Pod fails with the edit.
                 let is_last = pod.is_some_and(|it| {
@@ -255,15 +260,7 @@ impl World {
             {
                 pod.is_some_and(|it| self.lacks_stable_revision(it))
             }
-            Excuse::NoWitness => {
-                let is_witness = |pod: &Pod| pod.history.witnessed == Some(latest);
-                if setup.has_canary {
-                    !self.active().any(|it| is_witness(it.1)) || history.lost.contains(&latest)
-                } else {
-                    !pod.is_some_and(is_witness)
-                }
-            }
-
+            Excuse::NoWitness => self.lacks_witness(pod),
             Excuse::Coincidence => self.is_coincidence(),
             Excuse::UndoneRelease => setup.has_canary && self.is_release_undone(),
             // A rolling update also stalls, because its first new Pod cannot become ready without the quorum.
@@ -299,6 +296,19 @@ impl World {
             .next()
             .is_some_and(|(_, it)| it.history.written_at < it.history.crashed_at);
         has_restarts && has_crashed && canaries.next().is_none()
+    }
+
+    fn lacks_witness(&self, pod: Option<&Pod>) -> bool {
+        let latest = self.latest();
+        let is_witness = |pod: &Pod| pod.history.witnessed == Some(latest);
+        if self.setup.has_canary {
+            return !self.active().any(|it| is_witness(it.1))
+                || self.history.lost.contains(&latest);
+        }
+        // A program that has rolled back can still depend on Pods that cannot roll back.
+        let awaits_peer = pod.is_some_and(|it| !self.has_needed_peers(it))
+            && self.active().any(|it| !is_witness(it.1));
+        awaits_peer || !pod.is_some_and(is_witness)
     }
 
     fn is_release_undone(&self) -> bool {
