@@ -167,7 +167,7 @@ def project_bind_renamed_port(trial: ProjectBindTrial) -> None:
     trial.kubectl("patch", "service/admin", "--patch=spec: {ports: [{name: renamed, port: 80}]}")
     trial.stop_backend_pods("web", "rollout", "restart")
     trial.expect_admin("admin")
-    trial.expect_gate(Gate.FAILED, mentions="/admin from its ports (renamed)")
+    trial.expect_gate(Gate.FAILED, mentions=r"/admin from its ports \(renamed\)")
     log = trial.kubectl("logs", trial.pods()[0].name)
     for text in ("nginx.conf, line", "cfg.http for a member", "a new Pod cannot start: bind admin"):
         trial.expect(text in log, f'the log has "{text}"')
