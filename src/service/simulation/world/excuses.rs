@@ -4,6 +4,7 @@
 //! counts only if a guarantee would be violated.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Guarantee::{
     self, Budget, Converges, Floor, GetsLeader, KeepsQuorum, NewPodStarts, NoEditDuringUpdate,
@@ -64,7 +65,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
         3,
         &[Recovers, RollsBack, ServesGoodEdit, UpToDate],
     ),
-    (Excuse::StaleView, 4, &[Floor, NoEditDuringUpdate]),
+    (Excuse::StaleView, 7, &[Floor, NoEditDuringUpdate]),
     (
         Excuse::JustReady,
         8,
@@ -85,7 +86,6 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             GetsLeader,
             StableLeader,
             TrueSuccess,
-            RollsBack,
         ],
     ),
     (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
@@ -169,6 +169,13 @@ impl World {
             .iter()
             .filter(|it| it.2.contains(&guarantee))
             .map(|it| it.0);
+        // A follower or a member of a quorum cannot recover until the others have rolled back.
+        if guarantee == RollsBack && pod.is_some_and(|it| !self.has_needed_peers(it)) {
+            return excuses.find(|excuse| {
+                self.active()
+                    .any(|(_, it)| self.applies(*excuse, guarantee, Some(it)))
+            });
+        }
         excuses.find(|excuse| self.applies(*excuse, guarantee, pod))
     }
 
@@ -187,10 +194,7 @@ impl World {
                 false
             }
             Excuse::StalledUpdate => {
-                // The old Pods can already be gone when the last new Pod fails with the edit.
-                let is_last = pod.is_some_and(|it| {
-                    it.history.edit_in_update == Some(latest) && it.history.proven.is_none()
-                });
+                let is_last = pod.is_some_and(|it| self.fails_with_release(it));
                 setup.has_canary && (self.is_updating() || (guarantee == RollsBack && is_last))
             }
             Excuse::StaleView if guarantee == Floor => self.has_just_resized(),
@@ -241,7 +245,6 @@ impl World {
                 !(self.can_return_to(*it)
                     || setup.has_canary && (is_detected || it.harms_only_leader()))
             }),
-            Excuse::IgnoredRole if guarantee == RollsBack && setup.needs != Needs::Leader => false,
             Excuse::IgnoredRole => self
                 .pods
                 .iter()
@@ -298,6 +301,15 @@ impl World {
         has_restarts && has_crashed && canaries.next().is_none()
     }
 
+    /// Returns whether the latest edit arrived with the Pod's template. The old Pods can be gone before this Pod fails.
+    fn fails_with_release(&self, pod: &Pod) -> bool {
+        let (history, latest) = (&pod.history, self.latest());
+        let mut new = self.pods.iter().filter(|it| it.template == pod.template);
+        let has_never_worked = new.all(|it| it.history.recovered_at.is_zero());
+        (history.proven.is_none() && history.edit_in_update == Some(latest))
+            || (has_never_worked && history.files.iter().all(|it| *it == latest))
+    }
+
     fn lacks_witness(&self, pod: Option<&Pod>) -> bool {
         let latest = self.latest();
         let is_witness = |pod: &Pod| pod.history.witnessed == Some(latest);
@@ -305,10 +317,14 @@ impl World {
             return !self.active().any(|it| is_witness(it.1))
                 || self.history.lost.contains(&latest);
         }
-        // A program that has rolled back can still depend on Pods that cannot roll back.
-        let awaits_peer = pod.is_some_and(|it| !self.has_needed_peers(it))
-            && self.active().any(|it| !is_witness(it.1));
-        awaits_peer || !pod.is_some_and(is_witness)
+        // A new Pod has nothing to return to if each edit is replaced before a health check has passed with it.
+        let lacks_target = |pod: &Pod| {
+            let history = &pod.history;
+            history.proven.is_none()
+                && history.files.len() > 2
+                && self.is_fresh(pod, history.written_at)
+        };
+        pod.is_none_or(|it| !is_witness(it) || lacks_target(it))
     }
 
     fn is_release_undone(&self) -> bool {
@@ -322,9 +338,13 @@ impl World {
             OneCanary => pod
                 .and_then(Pod::files)
                 .is_some_and(|it| self.history.early.contains(&it)),
-            Budget => self
-                .active()
-                .any(|(_, it)| self.is_disrupted(it) && self.is_fresh(it, it.history.disrupted_at)),
+            Budget => self.active().any(|(_, it)| {
+                self.is_disrupted(it)
+                    && self.is_fresh(
+                        it,
+                        it.history.disrupted_at.saturating_sub(self.check_delay()),
+                    )
+            }),
             Floor if self.active().any(|(_, it)| it.is_ready_in_early_restart()) => true,
             _ => pod.is_some_and(|it| self.is_fresh(it, self.now)),
         }
@@ -476,14 +496,18 @@ impl World {
 
     /// Returns whether a Pod can have taken its slot before it observed the rolling update.
     fn has_update_just_begun(&self) -> bool {
-        // The `check` setting waits for the last two signals, or for a reload of the endpoints or the role.
-        let setup = self.setup;
-        let waits = setup.has_check_setting()
-            && (setup.reload == Reload::Signal || setup.has_binds || setup.has_leader);
-        let delay = self.view_delay() + setup.update_time() + secs(if waits { 10 } else { 0 });
+        let delay = self.view_delay() + self.setup.update_time() + self.check_delay();
         self.history
             .updating_since
             .is_none_or(|at| self.now < at + delay)
+    }
+
+    /// Returns how long the `check` setting can wait for the last two signals, or for a reload of endpoints or a role.
+    fn check_delay(&self) -> Duration {
+        let setup = self.setup;
+        let waits = setup.has_check_setting()
+            && (setup.reload == Reload::Signal || setup.has_binds || setup.has_leader);
+        secs(if waits { 10 } else { 0 })
     }
 
     fn has_overdue_secret(&self, pod: &Pod) -> bool {

@@ -29,7 +29,7 @@ pub enum Guarantee {
     NoForgery,
     /// The target never returns to an earlier edit.
     EditOrder,
-    /// A rejected edit never reaches a program, except as a container's first files with the `check` setting.
+    /// A rejected edit never reaches a program, except with the `check` setting in a container where nothing has worked.
     RejectedStaysOut,
     /// A Pod never returns to an older Secret.
     NoSecretRollback,
@@ -153,7 +153,12 @@ impl World {
 
     /// Checks that the program may load the content.
     pub(super) fn check_load(&mut self, index: usize, Content { edit, secret, .. }: Content) {
-        let is_unchecked = self.setup.has_check_setting() && self.container(index).has_first_edit;
+        let pod = &self.pods[index];
+        let container = pod.container.as_ref().unwrap();
+        let has_only_exited =
+            (pod.history.recovered_at..pod.history.crashed_at).contains(&container.started_at);
+        let is_unchecked =
+            self.setup.has_check_setting() && (container.has_first_edit || has_only_exited);
         let history = &mut self.pods[index].history;
         let is_recent = history.proven.is_none_or(|it| it == edit)
             || history.offered.iter().any(|it| it.1 == edit);
