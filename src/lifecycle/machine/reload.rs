@@ -104,7 +104,7 @@ impl Lifecycle {
     }
 
     /// Returns whether a reload is running, possibly for a previous main process.
-    pub(super) fn is_reloading(&self) -> bool {
+    pub fn is_reloading(&self) -> bool {
         RELOAD_HOOKS.iter().any(|hook| self.jobs.contains_key(hook)) || self.is_confirming()
     }
 

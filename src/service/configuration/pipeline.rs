@@ -143,7 +143,10 @@ impl Configuration {
         let has_changed = [written, loaded]
             .iter()
             .any(|it| it.cluster_state.binds != *binds);
-        if !self.updater.is_idle() || !has_changed {
+        // If that reload succeeds, the program must not get the previous Secret again.
+        let reloads_secret =
+            facts.program.is_reloading() && written.revision.secrets != loaded.revision.secrets;
+        if !self.updater.is_idle() || !has_changed || reloads_secret {
             return None;
         }
         let mut state = Arc::clone(&written.cluster_state);

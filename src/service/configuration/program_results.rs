@@ -82,8 +82,8 @@ impl Configuration {
     pub(super) fn follow_program(&mut self, facts: &Facts<'_>) {
         let (now, wall) = (facts.now(), facts.clocks.lifecycle.wall);
         let status = facts.program.status();
-        let has_loaded =
-            status.phase == Phase::Running && status.pid.is_some() && facts.program.has_loaded();
+        let is_serving = status.phase == Phase::Running || self.follows_only_binds(facts);
+        let has_loaded = is_serving && status.pid.is_some() && facts.program.has_loaded();
         if has_loaded && let Some(delivered) = &self.delivered {
             self.loaded = Some(delivered.clone().with_since(self.loaded.as_ref(), wall));
             if !status.signaled && !facts.program.has_unloaded_files() {

@@ -1,11 +1,13 @@
 //! Changes bound Services during other work. The world checks that the programs load each change in time.
 
+use std::time::Duration;
+
 use kubesup_rollout::Load;
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use crate::secs;
 use crate::world::Edit::{New, Old, Rejected, Unhealthy};
-use crate::world::{CHART, Change, Excuse, ProbeTarget, Reload, SETUP, Setup, World};
+use crate::world::{CHART, Change, Excuse, ProbeTarget, Reload, SETUP, SecretSource, Setup, World};
 
 const SLOW_DRAIN: Setup = Setup {
     has_binds: true,
@@ -161,4 +163,24 @@ fn recovered_member_keeps_slot_during_second_restart() {
     world.replace_backends();
     world.settle();
     assert!(world.excuses().is_empty());
+}
+
+#[test]
+fn terminating_pod_keeps_secret_that_it_was_reloading() {
+    // The endpoints change during or after the reload.
+    for delay in [0, 1] {
+        let mut world = World::new(Setup {
+            has_canary: false,
+            secret: SecretSource::Files,
+            ..SLOW_DRAIN
+        });
+        world.change(Change::Secret);
+        world.advance(Duration::from_millis(200), |_| false);
+        world.change(Change::Delete(0));
+        world.run(delay);
+        world.replace_backends();
+        world.run(2);
+        assert_eq!(world.pods[0].program().unwrap().content.secret, 1);
+        world.settle();
+    }
 }
