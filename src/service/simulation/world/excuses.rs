@@ -32,6 +32,8 @@ pub enum Excuse {
     MountedSecret,
     /// Endpoints or the files of a rollback have made a restart necessary, which has waited for `rollout-timeout`.
     OverdueRestart,
+    /// A restart for a new role cannot wait, and also applies a change that was waiting on disk.
+    Failover,
     /// The program ignores a reload, and kubesup cannot detect that.
     UnconfirmedReload,
     /// A program that silently ignores its files also ignores the role in them.
@@ -75,6 +77,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (Excuse::OverdueSecret, 4, &[Budget, Floor]),
     (Excuse::MountedSecret, 2, &[Budget, Floor, TrueSuccess]),
     (Excuse::OverdueRestart, 8, &[Budget, Floor]),
+    (Excuse::Failover, 1, &[Floor]),
     (Excuse::UnconfirmedReload, 5, &[RollsBack, UpToDate]),
     (
         Excuse::IgnoredRole,
@@ -106,7 +109,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (
         Excuse::UnavailablePeer,
         2,
-        &[Recovers, ServesGoodEdit, UpToDate],
+        &[Recovers, RollsBack, ServesGoodEdit, UpToDate],
     ),
     (
         Excuse::StateOverridden,
@@ -149,6 +152,12 @@ impl Excuse {
 }
 
 impl Pod {
+    /// Returns whether the files on disk have another role than the program.
+    fn awaits_role(&self) -> bool {
+        let both = self.program().zip(self.history.announced);
+        both.is_some_and(|(program, next)| program.content.role != next.role)
+    }
+
     /// Returns whether the probe passes during a restart that began before the Pod could know that it works.
     fn is_ready_in_early_restart(&self) -> bool {
         self.history.restarts_early
@@ -221,6 +230,7 @@ impl World {
                         .active()
                         .any(|(_, it)| self.is_disrupted(it) && it.history.loads_overdue_backends)
             }
+            Excuse::Failover => pod.is_some_and(Pod::awaits_role),
             Excuse::RecentFault => pod.is_some_and(|it| self.has_recent_fault(it)),
             // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
             Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
@@ -266,17 +276,7 @@ impl World {
             Excuse::NoWitness => self.lacks_witness(pod),
             Excuse::Coincidence => self.is_coincidence(),
             Excuse::UndoneRelease => setup.has_canary && self.is_release_undone(),
-            // A rolling update also stalls, because its first new Pod cannot become ready without the quorum.
-            Excuse::UnavailablePeer if guarantee == Recovers => {
-                setup.has_canary
-                    && setup.needs == Needs::Majority
-                    && self.active().any(|(_, it)| it.is_faulty())
-                    && targets.iter().any(|it| !self.is_good(*it))
-            }
-            Excuse::UnavailablePeer => {
-                let needs_peers = setup.reload == Reload::Restart || self.secret() > 0;
-                setup.has_canary && needs_peers && self.working().count() < self.spec.replicas
-            }
+            Excuse::UnavailablePeer => setup.has_canary && self.awaits_peer(guarantee, pod),
             Excuse::StateOverridden if guarantee == TrueSuccess => {
                 self.is_overridden(guarantee)
                     && pod.is_some_and(|it| it.loaded().is_none() && self.starts_with_latest(it))
@@ -308,6 +308,26 @@ impl World {
         let has_never_worked = new.all(|it| it.history.recovered_at.is_zero());
         (history.proven.is_none() && history.edit_in_update == Some(latest))
             || (has_never_worked && history.files.iter().all(|it| *it == latest))
+    }
+
+    fn awaits_peer(&self, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
+        let has_faulty_pod = self.active().any(|(_, it)| it.is_faulty());
+        match guarantee {
+            // A rolling update also stalls, because its first new Pod cannot become ready without the quorum.
+            Recovers => {
+                self.setup.needs == Needs::Majority
+                    && has_faulty_pod
+                    && self.history.targets.iter().any(|it| !self.is_good(*it))
+            }
+            // A follower works with an edit that would harm it as the leader, so its restart must wait.
+            RollsBack => {
+                has_faulty_pod && pod.is_some_and(|it| self.has_worked(it, self.setup.long()))
+            }
+            _ => {
+                let needs_peers = self.setup.reload == Reload::Restart || self.secret() > 0;
+                needs_peers && self.working().count() < self.spec.replicas
+            }
+        }
     }
 
     fn lacks_witness(&self, pod: Option<&Pod>) -> bool {
