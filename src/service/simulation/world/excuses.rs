@@ -305,9 +305,11 @@ impl World {
     fn fails_with_release(&self, pod: &Pod) -> bool {
         let (history, latest) = (&pod.history, self.latest());
         let mut new = self.pods.iter().filter(|it| it.template == pod.template);
-        let has_never_worked = new.all(|it| it.history.recovered_at.is_zero());
-        (history.proven.is_none() && history.edit_in_update == Some(latest))
-            || (has_never_worked && history.files.iter().all(|it| *it == latest))
+        let has_edit =
+            |it: &Pod| it.history.proven.is_none() && it.history.edit_in_update == Some(latest);
+        let has_never_worked = new.clone().all(|it| it.history.recovered_at.is_zero());
+        let is_release = has_never_worked || new.any(has_edit);
+        has_edit(pod) || (is_release && history.files.iter().all(|it| *it == latest))
     }
 
     fn awaits_peer(&self, guarantee: Guarantee, pod: Option<&Pod>) -> bool {

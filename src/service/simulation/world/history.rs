@@ -139,7 +139,7 @@ impl World {
                 self.history.resized_at = self.now;
             }
             Change::Exit(index) => self.track_failure(index),
-            Change::Retry => self.track_retry(),
+            Change::Retry => self.track_attempt(self.latest()),
             Change::Forge => self.history.forged_at = Some(self.now),
             Change::Secret | Change::BadSecret if self.latest() == Edit::Typo => {
                 self.allow_canary(Edit::Typo);
@@ -149,9 +149,9 @@ impl World {
         }
     }
 
-    /// Begins another attempt of the latest edit. A Pod that has rolled back is not a witness of that attempt yet.
-    fn track_retry(&mut self) {
-        self.allow_canary(self.latest());
+    /// Begins an attempt of an edit. A Pod that has left the edit is not a witness of that attempt yet.
+    fn track_attempt(&mut self, edit: Edit) {
+        self.allow_canary(edit);
         for Pod { history, .. } in &mut self.pods {
             history
                 .witnessed
@@ -176,7 +176,7 @@ impl World {
                 }
                 _ => self.now,
             };
-            self.allow_canary(edit);
+            self.track_attempt(edit);
         }
     }
 
