@@ -26,6 +26,8 @@ pub enum Excuse {
     JustReady,
     /// The canary disappears before it reports a result.
     LostCanary,
+    /// A Pod reports a Secret only after the canary has failed with it, so the Secret looks like a fix.
+    LateSecret,
     /// A Secret has waited for `rollout-timeout`.
     OverdueSecret,
     /// The kubelet has written a Secret, which any reload loads, and which the gate knows only from the Pod's report.
@@ -74,6 +76,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
         &[Budget, Floor, OneCanary, NoEditDuringUpdate],
     ),
     (Excuse::LostCanary, 4, &[OneCanary]),
+    (Excuse::LateSecret, 1, &[OneCanary]),
     (Excuse::OverdueSecret, 4, &[Budget, Floor]),
     (Excuse::MountedSecret, 2, &[Budget, Floor, TrueSuccess]),
     (Excuse::OverdueRestart, 8, &[Budget, Floor]),
@@ -212,6 +215,7 @@ impl World {
             Excuse::LostCanary => pod
                 .and_then(Pod::files)
                 .is_some_and(|it| history.lost.contains(&it)),
+            Excuse::LateSecret => self.has_secret_during_failure(),
             Excuse::OverdueSecret => self
                 .active()
                 .any(|(_, pod)| self.is_disrupted(pod) && self.has_overdue_secret(pod)),
@@ -310,6 +314,18 @@ impl World {
         let has_never_worked = new.clone().all(|it| it.history.recovered_at.is_zero());
         let is_release = has_never_worked || new.any(has_edit);
         has_edit(pod) || (is_release && history.files.iter().all(|it| *it == latest))
+    }
+
+    fn has_secret_during_failure(&self) -> bool {
+        let history = &self.history;
+        let since = history
+            .edited_at
+            .max(self.now.saturating_sub(self.setup.long()));
+        history
+            .failed_at
+            .get(&self.latest())
+            .is_some_and(|at| since <= *at)
+            && history.has(since, |it| it == Change::Secret)
     }
 
     fn awaits_peer(&self, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
@@ -460,11 +476,10 @@ impl World {
                 .all(|it| it.history.proven.is_none() && it.history.witnessed != latest)
     }
 
-    /// Returns whether the program has started with the latest edit and Secret, even if it is not running yet.
+    /// Returns whether the program has started, or is about to start, with the latest edit and Secret.
     fn starts_with_latest(&self, pod: &Pod) -> bool {
-        pod.program().is_some_and(|it| {
-            (it.content.edit, it.content.secret) == (self.latest(), self.secret())
-        })
+        let content = pod.program().map(|it| it.content).or(pod.history.announced);
+        content.is_some_and(|it| (it.edit, it.secret) == (self.latest(), self.secret()))
     }
 
     fn has_recent_fault(&self, pod: &Pod) -> bool {
@@ -472,7 +487,11 @@ impl World {
             let has_exited =
                 pod.loaded().is_none() && self.now <= pod.history.crashed_at + self.setup.probe;
             // A failover can also restart a follower.
-            let is_restarting = pod.history.is_changing_role && self.starts_with_latest(pod);
+            // Endpoints can restart a program that is still starting, while its probe passes.
+            let is_early =
+                self.setup.has_binds && pod.history.restarts_early && pod.loaded().is_none();
+            let is_restarting =
+                (pod.history.is_changing_role || is_early) && self.starts_with_latest(pod);
             return pod.is_lost || is_restarting || (has_exited && self.is_good(self.latest()));
         }
         let leaderless = self.now.saturating_sub(self.history.led_at);
