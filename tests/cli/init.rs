@@ -300,6 +300,26 @@ fn similar_directories_get_separate_volumes() {
 }
 
 #[test]
+fn only_reload_shortens_stability_window() {
+    for (flag, window) in [
+        ("--reconfigure signal:HUP", Some("10s")),
+        ("--reconfigure exec:reload", Some("10s")),
+        ("--reconfigure http://:80/reload", Some("10s")),
+        // A program that polls its files can load an edit after a short window.
+        ("--reconfigure none", None),
+        ("--reconfigure restart", None),
+        ("", None),
+    ] {
+        let script =
+            format!("kubesup init web --image a {flag} -- app &>output; cat web/deployment.yaml");
+        let objects = parse(&bash(&TestDir::new(), &script).1);
+        let pod = &find(&objects, "Deployment")["spec"]["template"];
+        let actual = &pod["metadata"]["annotations"]["kubesup.dev/stability-window"];
+        assert_eq!(actual.as_str(), window, "{flag}");
+    }
+}
+
+#[test]
 fn explains_port_check_unless_given_another() {
     for (flag, setting, is_explained) in [
         ("", "tcp://pod-ip:80", true),

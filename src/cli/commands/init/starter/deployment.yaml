@@ -59,6 +59,11 @@ spec:
         kubesup.dev/reconfigure-confirm: {{confirmation}}
         kubesup.dev/reconfigure-timeout: 10s
 {{/if}}
+{{#if (and (ne reconfigure "restart") (ne reconfigure "none"))}}
+        # The canary tests an edit for this long, and then all Pods do. Later harm is not rolled back. The window must
+        # exceed the time that the health check needs to notice a fault. With a leader, use at least 30s, the default.
+        kubesup.dev/stability-window: 10s
+{{/if}}
 {{else}}
         # An edit of a value restarts the program. To reload it instead, first add the check, or edits do not become
         # stable. Then set its signal and a text that it prints only after a successful reload, or use
