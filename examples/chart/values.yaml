@@ -17,7 +17,6 @@ podAnnotations: {}
 extraInitContainers: []
 extraVolumes: []
 extraVolumeMounts: []
-extraObjects: []
 
 # The body of each response.
 greeting: Hello

@@ -1,4 +1,0 @@
-{{- range .Values.extraObjects }}
----
-{{ toYaml . }}
-{{- end }}
