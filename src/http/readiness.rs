@@ -209,8 +209,8 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
         Phase::Waiting => "not started".to_owned(),
         Phase::Initializing => return vec!["the init hook is running".to_owned()],
         Phase::BackingOff => format!(
-            "down, waiting to restart ({} restarts)",
-            status.restart_count
+            "down, waiting to restart ({})",
+            printable::count(status.restart_count, "restart")
         ),
         _ => "down".to_owned(),
     };

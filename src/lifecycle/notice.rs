@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_settings::printable::count;
 use kubesup_settings::{Hook, RemainingProcesses};
 
 use crate::exit::{ExitCause, RESTART_EXIT_CODE};
@@ -161,10 +162,8 @@ impl fmt::Display for Notice {
                 cause.with_code(*code)
             ),
             Notice::Unhealthy { failures } => {
-                write!(
-                    f,
-                    "restarting after {failures} consecutive failed health checks"
-                )
+                let checks = count((*failures).into(), "consecutive failed health check");
+                write!(f, "restarting after {checks}")
             }
             Notice::Draining { timeout } => write!(
                 f,

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::exit::advice;
 use super::{ExitCause, Hook};
 
+const STARTING: &str = "the program has not passed its first health check yet";
+
 /// The status of the service. Times are Unix seconds, as in Habitat's JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[expect(
@@ -28,6 +30,8 @@ pub struct Status {
     pub health: Health,
     /// The output and exit of the last check, if its result was not OK.
     pub health_reason: Option<Arc<str>>,
+    /// Whether the main process has a health check, and has not passed it yet.
+    pub is_starting: bool,
     /// Whether the main process has neither passed a health check nor reached `health-check-threshold` yet.
     pub is_health_pending: bool,
     /// The number of restarts after failures since the last intentional restart.
@@ -58,7 +62,11 @@ impl Status {
 
     /// Returns a message that describes the health.
     pub fn health_line(&self) -> String {
-        health_line(self.health, self.health_reason.as_deref())
+        match (self.is_starting, self.health_reason.as_deref()) {
+            (true, Some(reason)) => format!("{STARTING}: {reason}"),
+            (true, None) => STARTING.to_owned(),
+            (false, reason) => health_line(self.health, reason),
+        }
     }
 }
 

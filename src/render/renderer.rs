@@ -10,7 +10,7 @@ use kubesup_state::{ClusterState, DEFAULT_PORT};
 
 use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
 use crate::package::binds::Exports;
-use crate::package::layers::Layers;
+use crate::package::layers::{Layers, Overrides};
 use crate::package::redaction::SecretPaths;
 use crate::package::values::Values;
 use crate::package::{
@@ -45,6 +45,8 @@ pub struct RenderedConfig {
     pub staged: Vec<StagedFiles>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
+    /// The values that a higher layer overrides.
+    pub overrides: Overrides,
     /// The warnings for the operator.
     pub warnings: Vec<RenderWarning>,
     /// The ports of bound Services that are blank in the files, which can explain a failed check.
@@ -199,8 +201,8 @@ impl Renderer {
         let reads = reads.chain(parsed.install.cfg_paths());
         let unused = layers.unused_keys(&package, &state.inputs.sources, reads);
         warnings.extend(unused.into_iter().map(RenderWarning::UnusedKey));
-        let overridden = layers.overridden_secrets().into_iter();
-        warnings.extend(overridden.map(RenderWarning::OverriddenKey));
+        let overrides = layers.overrides(&package);
+        warnings.extend(overrides.warnings());
         for (bind, key) in parsed.templates.named_exports() {
             if key == DEFAULT_PORT
                 && let Some(group) = state.binds.get(bind)
@@ -233,6 +235,7 @@ impl Renderer {
             files,
             environment: Arc::new(environment.without(state.removed_variables())),
             staged: Vec::new(),
+            overrides,
             warnings,
             blank_ports,
         })

@@ -17,7 +17,7 @@ pub enum RenderWarning {
     /// A key has no default, and no template reads it.
     #[error("{0}")]
     UnusedKey(UnusedKey),
-    /// A ConfigMap overrides a value from a Secret.
+    /// A key overrides a value from a Secret, or a value that an edit has changed.
     #[error("{0}")]
     OverriddenKey(OverriddenKey),
     /// A template reads a `cfg.port` that changes if the bound Service gains a port.

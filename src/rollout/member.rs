@@ -216,6 +216,7 @@ impl Member {
             handover.unproven_start = self.written().or(self.failed_start);
         }
         if !self.is_alone() {
+            handover.is_stopping = is_stopping && self.row().is_some_and(|row| row.exit_fails);
             return handover;
         }
         // The kubelet stops a container in order if its probe fails.

@@ -52,6 +52,9 @@ pub struct Handover {
     pub failed: Option<(ConfigMapRevisionId, Cause)>,
     /// How often a failure of the latest revision has expired.
     pub expiries: u32,
+    /// Whether the container is stopping in order while it tests an edit for its group.
+    #[serde(default)]
+    pub is_stopping: bool,
 }
 
 /// An input to the state machine.
@@ -91,6 +94,10 @@ pub struct Local {
     pub applied: Option<ConfigMapRevisionId>,
     /// The attempted revision, and its results in this container.
     pub results: Option<(ConfigMapRevisionId, TestResults)>,
+    /// The revision on disk, if its edit has changed neither a file nor the environment.
+    pub without_effect: Option<ConfigMapRevisionId>,
+    /// The warnings about the keys of `written`. They are stored in a ConfigMap, so they must not contain private text.
+    pub warnings: Vec<String>,
     /// The sorted names of the Secrets, including optional ones.
     pub secret_names: Arc<[String]>,
     /// The latest Secrets, after the debounce period.

@@ -58,6 +58,9 @@ pub struct Group {
     pub secret_floor: Option<usize>,
     /// The error of one member with [`Load::Rejected`].
     pub rejection: Option<(PodId, Rejection)>,
+    /// One member's warnings about keys that have no effect with the target. Escape them before you print them.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,
@@ -140,6 +143,9 @@ pub struct Row {
     pub outcome: Outcome,
     /// The member's evidence for `revision`. `None` until the Pod has been healthy and ready with it.
     pub evidence: Option<Evidence>,
+    /// Whether the edit to `revision` has changed neither a file nor the environment of this member.
+    #[serde(default)]
+    pub is_unchanged: bool,
     /// The latest Secrets that the member has observed.
     pub secrets: SecretsId,
     /// The member's result with `secrets`, its watched files and the cluster state.
@@ -453,6 +459,7 @@ impl Group {
             !canary.was_down && row.is_some_and(|row| !row.is_fallback)
         });
         (self.target, self.is_release) = (latest, false);
+        self.warnings.clear();
         self.begin();
         self.canary = canary;
         true

@@ -113,6 +113,18 @@ pub struct MemberSummary {
     pub row: Option<Row>,
 }
 
+impl MemberSummary {
+    /// Returns the state that users see, or `None` if the member has not joined. See [`Group::revision_state`].
+    pub fn state(&self, group: Option<&Group>) -> Option<&'static str> {
+        let (group, row) = (group?, self.row?);
+        // The row of a Pod that hangs still shows its last success.
+        if !self.available && row.slot.is_none() {
+            return Some("unavailable");
+        }
+        group.revision_state(row)
+    }
+}
+
 /// The condition that a rollout is waiting for. The strings are Pod names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
@@ -169,18 +181,30 @@ impl fmt::Display for Names<'_> {
     }
 }
 
+impl Wait {
+    /// Returns how to find the cause of a long wait. Returns `None` if the wait ends by itself, or names its own fix.
+    pub fn advice(&self) -> Option<&'static str> {
+        match self {
+            Wait::Canary(_) | Wait::Completion | Wait::Undone | Wait::Secret(_) => None,
+            Wait::Update(update, _) if *update != Update::Progressing => None,
+            Wait::Replicas { .. } => Some("check the workload's Events"),
+            Wait::Unavailable(_) => Some("check the Pod's log, and fix or delete the Pod"),
+            _ => Some("run kubesup status, and check the logs and the Events of the Pods"),
+        }
+    }
+}
+
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const FIX: &str = "if this lasts, check the log, and fix or delete the Pod";
         f.write_str("waiting for ")?;
         match self {
-            Wait::Join => f.write_str("a member to become healthy and join; if this lasts, check a Pod's log"),
+            Wait::Join => f.write_str("the first Pod to become healthy and join"),
             Wait::Update(Update::Progressing, pods) if pods.is_empty() => {
                 f.write_str("the workload's rolling update")
             }
             Wait::Update(Update::Progressing, pods) => write!(
                 f,
-                "the workload's rolling update, and for {} to become available; if this lasts, check the Pod's log",
+                "the workload's rolling update, and for {} to become available",
                 Names(pods)
             ),
             Wait::Update(Update::Paused, _) => {
@@ -197,30 +221,21 @@ impl fmt::Display for Wait {
             ),
             Wait::Newcomers(pods) => write!(f, "{} to become healthy and join", Names(pods)),
             Wait::Slots(pods) => write!(f, "{} to finish updating or restarting", Names(pods)),
-            Wait::Health(pods) => write!(
-                f,
-                "{} to become healthy and ready within rollout-timeout; if this lasts, check the Pod's log",
-                Names(pods)
-            ),
-            Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window, which each edit restarts"),
-            Wait::Load(pods) => write!(f, "{} to load the revision; if this lasts, check the log", Names(pods)),
-            Wait::Inputs(pods) => write!(
-                f,
-                "{} to load the current endpoints, Secrets or files; if this lasts, run kubesup status",
-                Names(pods)
-            ),
-            Wait::Leader => f.write_str("a leader to be promoted and to pass the stability window; if this lasts, run kubesup status"),
+            Wait::Health(pods) => write!(f, "{} to become healthy and ready", Names(pods)),
+            Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window"),
+            Wait::Load(pods) => write!(f, "{} to load the revision", Names(pods)),
+            Wait::Inputs(pods) => write!(f, "{} to load the current endpoints, Secrets or files", Names(pods)),
+            Wait::Leader => f.write_str("a leader to be promoted and to pass the stability window"),
             Wait::Secret(pods) => write!(
                 f,
                 "{} to recover from a change to a Secret or a watched file; fix that change, or run kubesup rollout \
                  promote to load it on the other Pods",
                 if pods.is_empty() { "a Pod".to_owned() } else { Names(pods).to_string() }
             ),
-            Wait::Unavailable(pods) => write!(f, "{} to become available; {FIX}", Names(pods)),
+            Wait::Unavailable(pods) => write!(f, "{} to become available", Names(pods)),
             Wait::Replicas { available, desired } => write!(
                 f,
-                "the workload's Pods, of which {available} of {desired} are available; if this lasts, check the \
-                 workload's Events"
+                "the workload's Pods, of which {available} of {desired} are available"
             ),
             Wait::Claim(pods) => write!(f, "{} to start updating", Names(pods)),
             Wait::Rollback(pods) => write!(f, "{} to roll back", Names(pods)),

@@ -42,7 +42,7 @@ use current::CurrentState;
 use evidence::PassedSteps;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::Grant;
+use kubesup_rollout::{ConfigMapRevisionId, Grant};
 use kubesup_settings::Settings;
 pub(crate) use message::{Conclusion, Facts, Input, Output, RestartTurn};
 pub(crate) use revisions::Revision;
@@ -85,7 +85,8 @@ pub(crate) struct Configuration {
     /// The last update that the program loaded.
     loaded: Option<DiskUpdate>,
     passed: PassedSteps,
-
+    /// The ConfigMaps on disk, unless their write or a later write has changed a file or the environment.
+    without_effect: Option<ConfigMapRevisionId>,
     /// The time before which the kubelet's verdict can describe the previous process.
     stale_probe_until: Option<Duration>,
     admission: Admission,
@@ -123,7 +124,7 @@ impl Configuration {
             delivered: None,
             loaded: None,
             passed: PassedSteps::default(),
-
+            without_effect: None,
             stale_probe_until: None,
             admission: Admission::default(),
             has_passed_check: false,

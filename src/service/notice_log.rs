@@ -2,13 +2,14 @@
 
 use kubesup_lifecycle::Notice;
 use kubesup_lifecycle::exit::advice;
-use kubesup_lifecycle::status::{Ended, Health};
+use kubesup_lifecycle::status::{Ended, Health, Status};
 use kubesup_settings::truncate;
 
 use crate::LogRecord;
 
-/// Returns the log record for a notice. `ended` is the most recent exit.
-pub(crate) fn line(notice: &Notice, ended: Option<&Ended>) -> LogRecord {
+/// Returns the log record for a notice. `status` is the status after the event.
+pub(crate) fn line(notice: &Notice, status: &Status) -> LogRecord {
+    let ended = status.last_end.as_deref();
     match notice {
         Notice::Failed { .. } | Notice::FailedToStart { .. } => {
             let last_line = ended.and_then(Ended::last_output).unwrap_or_default();
@@ -32,6 +33,8 @@ pub(crate) fn line(notice: &Notice, ended: Option<&Ended>) -> LogRecord {
                 None => line,
             }
         }
+        // A start that takes long becomes a blocker, which is logged as a warning.
+        Notice::Health { .. } if status.is_starting => LogRecord::info(status.health_line()),
         Notice::Health { health, .. } if *health != Health::Ok => {
             LogRecord::warn(notice.to_string())
         }

@@ -285,7 +285,7 @@ impl Rollout {
             }
         };
         self.local = Local {
-            exit_cause: configuration::exit_cause(facts),
+            exit_cause: configuration::exit_cause(facts, handover.is_stopping),
             ..Local::default()
         };
         let (stability_window, timeout) = configuration.verification_times(facts);
@@ -342,6 +342,7 @@ impl Rollout {
         let is_restarting = self.local.wants_restart
             && facts.program.is_restart_permitted()
             && health != MemberHealth::Starting;
+        let warnings = configuration.current().map(|it| it.ignored_keys());
         let (secrets, secret_changes) = configuration.secrets();
         let (load, rejection) = configuration.load(progress.map(|(_, report)| report), facts);
         Local {
@@ -350,6 +351,8 @@ impl Rollout {
             exit_cause: self.local.exit_cause.clone(),
             applied: configuration.applied(),
             results: configuration.results(),
+            without_effect: configuration.without_effect(),
+            warnings: warnings.unwrap_or_default(),
             secret_names: Arc::clone(&latest.secret_names),
             secrets_id: latest.secrets,
             load,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use kubesup_election::Role;
 use kubesup_lifecycle::status::Status;
 use kubesup_lifecycle::suitability::SuitabilityError;
+use kubesup_render::package::layers::Overrides;
 use kubesup_render::package::redaction::{SecretPaths, Secrets};
 use kubesup_render::package::values::Values;
 use kubesup_render::package::{Environment, Package, binds};
@@ -73,11 +74,8 @@ pub struct Snapshot {
 impl Snapshot {
     /// Returns one line for each input that has no effect, such as a misspelled annotation or key.
     pub fn ignored_inputs(&self) -> Vec<String> {
-        use RenderWarning::{OverriddenKey, UnusedKey};
-        let warnings = self.config.iter().flat_map(|config| &config.warnings);
-        let keys = warnings.filter(|warning| matches!(warning, UnusedKey(_) | OverriddenKey(_)));
         let mut lines = self.observed.warning_lines();
-        lines.extend(keys.map(RenderWarning::to_string));
+        lines.extend(self.config.iter().flat_map(|config| config.ignored_keys()));
         lines
     }
 
@@ -224,6 +222,8 @@ pub struct CurrentConfig {
     pub values: Arc<Values>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
+    /// The values that a higher layer overrides.
+    pub overrides: Overrides,
     /// The warnings of the render.
     pub warnings: Vec<RenderWarning>,
     /// The number of distinct accepted configurations so far, starting at 1.
@@ -235,6 +235,14 @@ pub struct CurrentConfig {
 }
 
 impl CurrentConfig {
+    /// Returns one line for each key that has no effect. The lines contain no values.
+    pub(crate) fn ignored_keys(&self) -> Vec<String> {
+        use RenderWarning::{OverriddenKey, UnusedKey};
+        let warnings = self.warnings.iter();
+        let keys = warnings.filter(|warning| matches!(warning, UnusedKey(_) | OverriddenKey(_)));
+        keys.map(RenderWarning::to_string).collect()
+    }
+
     /// Returns the configuration with Secret values redacted.
     pub fn redacted_cfg(&self) -> &serde_json::Value {
         self.redacted.as_ref().unwrap_or(&self.cfg)

@@ -165,7 +165,7 @@ pub struct RolloutMemberBody {
     /// The revision that the member runs or is applying, or `null` if the member has not joined.
     pub revision: Option<String>,
     /// The state of that revision in the group: `target`, `applied`, `signaled`, `stable` or `failed`. `null` for an
-    /// older edit that the member never applied.
+    /// older edit that the member never applied. `unavailable` for an idle member that is not serving.
     pub state: Option<String>,
     /// `joining`, `updating` or `restarting`, or `null` if the member is idle.
     pub activity: Option<String>,

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use kubesup_lifecycle::ExitCause;
 use kubesup_lifecycle::exit::advice;
 use kubesup_lifecycle::status::{Ended, Status};
+use kubesup_settings::printable::count;
 
 /// The maximum size of the termination message, in bytes.
 ///
@@ -35,7 +36,7 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         (_, true, false) => write!(text, "{subject} exited with status {}", ended.code),
     };
     if status.restart_count > 0 {
-        let _ = write!(text, " after {} restarts", status.restart_count);
+        let _ = write!(text, " after {}", count(status.restart_count, "restart"));
     }
     if let Some(advice) = ended.last_output().and_then(advice) {
         let _ = write!(text, "; {advice}");
@@ -133,6 +134,16 @@ mod tests {
                  64Mi)\n"
             )
         );
+    }
+
+    #[test]
+    fn one_restart_is_singular() {
+        let status = Status {
+            last_end: Some(Arc::new(ended(Hook::Run, 7))),
+            restart_count: 1,
+            ..Status::default()
+        };
+        assert!(report(&status, 7, 7).is_some_and(|text| text.ends_with(" after 1 restart\n")));
     }
 
     #[test]

@@ -24,6 +24,12 @@ pub fn strict_line(text: &str) -> Cow<'_, str> {
     })
 }
 
+/// Formats a number with a noun that has a regular plural, as in `1 restart` and `2 restarts`.
+pub fn count(number: u64, noun: &str) -> String {
+    let ending = if number == 1 { "" } else { "s" };
+    format!("{number} {noun}{ending}")
+}
+
 /// Collapses whitespace into single spaces, for library messages that are formatted for a terminal.
 pub fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")

@@ -87,6 +87,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
             template_hash: None,
             is_fallback: *greeting == stable,
             exit_fails: false,
+            is_unchanged: false,
             template: None,
             settings,
         };
@@ -101,6 +102,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         target: revision(target),
         stage: Stage::Proven,
         secret_floor: None,
+        warnings: Vec::new(),
         stable_template: None,
         stable_context: None,
         previous: None,

@@ -75,6 +75,8 @@ pub struct Group {
     pub latest: String,
     /// Whether [`Group::grant`] includes the Deployment.
     pub may_read_workload: bool,
+    /// Whether new containers know their Pod's UID, without which they read no cache.
+    pub reads_cache: bool,
     /// The proxy through which new containers connect to the API server.
     pub proxy: Option<TcpProxy>,
     /// The Pod whose kubesup is suspended. Its endpoint is not ready, as on a lost node.
@@ -119,6 +121,7 @@ impl Group {
             arguments: &[],
             latest: String::new(),
             may_read_workload: true,
+            reads_cache: false,
             proxy: None,
             suspended: None,
             pods: BTreeMap::new(),
@@ -312,14 +315,19 @@ impl Group {
 
     /// Kills the container of a Pod, and starts another container with the same root directory.
     pub fn restart(&mut self, number: u8) {
-        let container = &mut self.pods.get_mut(&number).expect("a Pod").1;
+        let (uid, container) = self.pods.get_mut(&number).expect("a Pod");
         let builder = match &self.proxy {
             Some(proxy) => self.namespace.kubesup_via(proxy),
             None => self.namespace.kubesup(),
         };
         let mut builder = builder.package(self.package.path()).args(self.arguments);
+        if self.reads_cache {
+            builder = builder.env("POD_UID", uid);
+        }
         if let Some(mut previous) = container.take() {
-            previous.kill_all();
+            if !previous.exits_within(Duration::ZERO) {
+                previous.kill_all();
+            }
             builder = builder.root(previous.into_root());
         }
         *container = Some(builder.env("POD_NAME", &format!("demo-{number}")).start());

@@ -1,10 +1,12 @@
 //! Tests canary rollouts with one kubesup process for each member, on a real API server.
 
+mod effect;
 mod failures;
 mod format;
 mod group;
 mod invalid_state;
 mod output;
+mod progress;
 mod success;
 
 use group::{Group, STATE};

@@ -111,7 +111,7 @@ fn one_edit_has_one_id_in_all_outputs() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
+fn failure_starts_with_program_error_only_for_permitted_caller() {
     let mut group = Group::new(2);
     let server = group.forwarding_server();
     for (edit, reason, error) in [
@@ -143,11 +143,11 @@ fn failure_leads_with_outcome_and_shows_error_only_to_permitted_caller() {
         let lead =
             format!("The edit to ConfigMap demo-config failed on {pod} and was rolled back: ");
         assert!(
-            lines[0].starts_with(&lead) && lines[0].contains(reason),
+            lines[1].starts_with(&lead) && lines[1].contains(reason),
             "{outcome:?}"
         );
         assert!(
-            lines[1].starts_with("  ") && lines[1].contains(error),
+            lines[0].starts_with(&format!("[{pod}] ")) && lines[0].contains(error),
             "{outcome:?}"
         );
         assert_eq!(
@@ -348,7 +348,7 @@ fn first_deployment_shows_output_while_program_crashes() {
         "the command prints the output",
         || group.run_with(&server.kubeconfig(), &arguments).stdout,
         // The reason can quote the program too, but not after the container has exited.
-        |progress| progress.contains("\n  no database"),
+        |progress| progress.contains("] no database"),
     );
 }
 

@@ -130,7 +130,7 @@ async fn wait(
         let _ = writeln!(std::io::stderr(), "{message}");
         return Ok(EXIT_FAILURE);
     }
-    print_new(report.lines(), &mut printed)?;
+    print_new(report.lines(Duration::ZERO), &mut printed)?;
     Ok(if report.phase() == RolloutPhase::Unconfirmed {
         EXIT_UNCONFIRMED
     } else {
@@ -149,6 +149,7 @@ async fn poll(
     let started = Instant::now();
     let mut tracker = UnreadyTracker::new();
     let mut rejected_since = None;
+    let (mut step, mut step_started) = (String::new(), started);
     loop {
         let is_early = Instant::now() < earliest;
         match group.report().await {
@@ -162,7 +163,10 @@ async fn poll(
                 if Box::pin(tracker.has_failed(group, &mut report)).await {
                     return Ok(report);
                 }
-                print_new(report.lines(), printed)?;
+                if step != report.progress() {
+                    (step, step_started) = (report.progress(), Instant::now());
+                }
+                print_new(report.lines(step_started.elapsed()), printed)?;
                 if let Some(problem) = report.fatal_problem() {
                     return Err(Failure::Query(problem.to_string()));
                 }
@@ -193,7 +197,7 @@ async fn poll(
                 continue;
             }
             Ok(mut report) => {
-                let Some((line, timeout)) = report.temporary_rejection() else {
+                let Some((pod, line, timeout)) = report.temporary_rejection() else {
                     return Ok(report);
                 };
                 let since = *rejected_since.get_or_insert_with(Instant::now);
@@ -201,11 +205,10 @@ async fn poll(
                     return Ok(report);
                 }
                 if !printed.contains(&line) {
-                    print_new(vec![line], printed)?;
                     Box::pin(group.add_details(&mut report)).await;
-                    for line in &report.details.program_error {
-                        print(&format!("  {}\n", printable::line(line)))?;
-                    }
+                    let mut lines = failure::quote(&pod, &report.details.program_error);
+                    lines.push(line);
+                    print_new(lines, printed)?;
                 }
             }
             Err(error) if error.kind == ErrorKind::Unknown => {
@@ -221,7 +224,7 @@ async fn poll(
 struct UnreadyTracker {
     next_query: Instant,
     last: Option<UnreadyPod>,
-    /// The first diagnosis of the Pod since its container started.
+    /// The first diagnosis of the Pod since its container started, or the first that showed a restart.
     first: Option<(String, Condition, Instant)>,
 }
 
@@ -238,7 +241,15 @@ impl UnreadyTracker {
     async fn has_failed(&mut self, group: &SelectedGroup<'_>, report: &mut Report) -> bool {
         let is_due = Instant::now() >= self.next_query;
         if is_due {
-            self.last = group.unready_pod(report).await;
+            let previous = std::mem::replace(&mut self.last, group.unready_pod(report).await);
+            // The output of a container that has exited can be unavailable.
+            if let (Some(previous), Some(pod)) = (previous, &mut self.last)
+                && previous.name == pod.name
+                && matches!(pod.diagnosis.condition, Condition::Exited(_))
+                && pod.diagnosis.output.is_empty()
+            {
+                pod.diagnosis.output = previous.diagnosis.output;
+            }
             self.next_query = Instant::now() + DIAGNOSIS_INTERVAL;
         }
         report.details.unready.clone_from(&self.last);
@@ -253,6 +264,11 @@ impl UnreadyTracker {
         let (_, first, since) = self
             .first
             .get_or_insert_with(|| (pod.name.clone(), pod.diagnosis.condition, Instant::now()));
+        if matches!(pod.diagnosis.condition, Condition::Restarted(_))
+            && !matches!(first, Condition::Restarted(_))
+        {
+            *first = pod.diagnosis.condition;
+        }
         pod.has_failed(*first, since.elapsed())
     }
 }

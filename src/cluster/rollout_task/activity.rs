@@ -67,6 +67,7 @@ mod tests {
             role: None,
             is_fallback: true,
             exit_fails: false,
+            is_unchanged: false,
             template: None,
             template_hash: None,
             settings: RolloutSettings {

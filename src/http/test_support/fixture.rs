@@ -202,6 +202,7 @@ impl Fixture {
                     .then(|| rendered.secret_paths.redact(&rendered.cfg)),
                 secret_paths: rendered.secret_paths,
                 values: rendered.values,
+                overrides: rendered.overrides,
                 environment: rendered.environment,
                 cfg: rendered.cfg,
                 warnings: rendered.warnings,

@@ -55,15 +55,9 @@ impl JobExit {
                 return first_line.unwrap_or_default().to_owned();
             }
             (_, _, cause) if cause != ExitCause::default() => {
-                format!(
-                    "the health check {} after {ran:.1?}",
-                    cause.describe(self.code)
-                )
+                format!("the health check {}", cause.describe(self.code))
             }
-            _ => format!(
-                "the health check exited with status {} after {ran:.1?}",
-                Code(self.code)
-            ),
+            _ => format!("the health check exited with status {}", Code(self.code)),
         };
         match first_line {
             Some(first_line) => format!("{first_line} ({end})"),

@@ -7,7 +7,7 @@ mod unused;
 
 pub use explain::Leaf;
 use kubesup_state::{Document, Sensitivity};
-pub use overridden::OverriddenKey;
+pub use overridden::{OverriddenKey, Overrides};
 use serde_json::{Map, Value};
 use tables::check_depth;
 #[cfg(test)]

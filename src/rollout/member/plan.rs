@@ -89,6 +89,7 @@ impl Member {
             is_release: false,
             secret_floor: None,
             rejection: None,
+            warnings: Vec::new(),
             rows: [].into(),
         })
     }
@@ -123,6 +124,7 @@ impl Member {
         self.update_row(group, now);
         self.update_floor(group);
         self.record_rejection(group);
+        self.record_warnings(group);
         self.record_secret_names(group);
         self.complete(group, now);
         self.record_stable_template(group);
@@ -301,6 +303,7 @@ impl Member {
             slot,
             outcome,
             evidence,
+            is_unchanged: evidence.is_some() && self.local.without_effect == Some(revision),
             secrets: self.local.secrets_id,
             load: self.load(outcome, old),
             role: self.role(revision, now),

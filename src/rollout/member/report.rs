@@ -80,6 +80,18 @@ impl Member {
         group.rejection = Some((self.config.id, rejection));
     }
 
+    /// Records this member's warnings about the target. Members can disagree, so each replaces the warnings of another
+    /// member only together with a change of its own row.
+    pub(super) fn record_warnings(&self, group: &mut Group) {
+        let row = group.rows.get(&self.config.id);
+        let is_current =
+            row.is_some() && self.written() == Some(group.target) && !self.is_being_replaced();
+        if is_current && (group.warnings.is_empty() || row != self.row()) {
+            let warnings = self.local.warnings.iter();
+            group.warnings = warnings.map(|it| super::fail::shorten(it)).collect();
+        }
+    }
+
     /// Describes a program that a Secret or a watched file has broken.
     fn harm(&self) -> String {
         let symptom = match self.progress() {

@@ -23,6 +23,7 @@ fn group() -> Group {
         template_hash: None,
         is_fallback: revision == stable,
         exit_fails: revision == target,
+        is_unchanged: false,
         template: Some(TemplateId::of("template")),
         settings: SETTINGS,
     };
@@ -37,6 +38,7 @@ fn group() -> Group {
         secrets: Vec::new(),
         rejection: None,
         secret_floor: None,
+        warnings: Vec::new(),
         stored_size: Some(10),
         target,
         stage: Stage::Canary,
@@ -179,11 +181,8 @@ fn summary_names_blocking_pods() {
     group.rows.get_mut(&PodId::of("a")).unwrap().slot = None;
     assert_eq!(
         waiting(&group),
-        "waiting for the canary web-a to pass the stability window, which each edit restarts"
+        "waiting for the canary web-a to pass the stability window"
     );
     (group.stage, group.canary) = (Stage::Proven, None);
-    assert_eq!(
-        waiting(&group),
-        "waiting for web-c to become available; if this lasts, check the log, and fix or delete the Pod"
-    );
+    assert_eq!(waiting(&group), "waiting for web-c to become available");
 }

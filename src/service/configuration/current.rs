@@ -88,11 +88,18 @@ impl CurrentState {
     pub(super) fn publish(
         &mut self,
         cluster_state: &Arc<ClusterState>,
-        rendered: RenderedConfig,
+        mut rendered: RenderedConfig,
         outputs: &mut Vec<Output>,
     ) {
         let mut log = |line| outputs.push(Output::Log(line));
         let known = self.config.as_deref();
+        let previous = known.map(|known| (&known.overrides, &known.cfg));
+        rendered.overrides.follow(&rendered.cfg, previous);
+        for warning in rendered.overrides.warnings() {
+            if !rendered.warnings.contains(&warning) {
+                rendered.warnings.push(warning);
+            }
+        }
         // Log only the warnings that the previous render did not have.
         for warning in &rendered.warnings {
             if known.is_none_or(|known| !known.warnings.contains(warning)) {
@@ -126,6 +133,7 @@ impl CurrentState {
                 .then(|| rendered.secret_paths.redact(&rendered.cfg)),
             secret_paths: rendered.secret_paths,
             values: rendered.values,
+            overrides: rendered.overrides,
             environment: rendered.environment,
             cfg: rendered.cfg,
             warnings: rendered.warnings,

@@ -471,6 +471,11 @@ impl Configuration {
                 changes_install: action::changes_install(&before, after),
             };
             self.passed.carry_over(edit, self.revisions.stable());
+            self.without_effect = Some(to);
+        }
+        let environment = self.current.config().map(|it| &it.environment);
+        if self.updater.files() != rendered.tracked || environment != Some(&rendered.environment) {
+            self.without_effect = None;
         }
         if update.is_checked {
             self.passed.checked = Some(to);

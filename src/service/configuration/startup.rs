@@ -177,8 +177,12 @@ fn is_oom_kill(ended: &ContainerStateTerminated) -> bool {
     ended.reason.as_deref() == Some("OOMKilled")
 }
 
-/// Returns the likely cause of the previous container's exit, such as `it was OOM-killed`.
-pub(crate) fn exit_cause(facts: &Facts<'_>) -> Option<String> {
+/// Returns the likely cause of the previous container's exit, such as `it was OOM-killed`. `was_stopping` is whether
+/// that container had begun its shutdown.
+pub(crate) fn exit_cause(facts: &Facts<'_>, was_stopping: bool) -> Option<String> {
+    if was_stopping {
+        return Some("it was stopped, probably because its liveness probe failed".to_owned());
+    }
     let ended = container_status(facts).and_then(|own| {
         let state = own.state.as_ref()?;
         // The status can still show the previous container as running, and `lastState` is then an even earlier exit.
@@ -202,6 +206,9 @@ pub(crate) fn exit_cause(facts: &Facts<'_>) -> Option<String> {
         (Some(ended), _) if !is_oom_kill(ended) => format!("its status was {}", ended.exit_code),
         (Some(_), Some(limit)) => format!("it was OOM-killed at {limit}"),
         (Some(_), None) => "it was OOM-killed".to_owned(),
-        (None, limit) => format!("kubectl describe pod shows whether it exceeded {}", limit?),
+        (None, limit) => format!(
+            "kubectl describe pod shows the cause, such as a failed probe or {}",
+            limit?
+        ),
     })
 }

@@ -341,6 +341,11 @@ impl Configuration {
         self.passed.applied.filter(|applied| *applied == attempted)
     }
 
+    /// Returns the ConfigMaps on disk if their edit has changed neither a file nor the environment.
+    pub(crate) fn without_effect(&self) -> Option<ConfigMapRevisionId> {
+        self.without_effect
+    }
+
     /// Returns the attempted ConfigMaps, and their results in this container.
     pub(crate) fn results(&self) -> Option<(ConfigMapRevisionId, TestResults)> {
         let attempted = self.revisions.attempt()?.config_maps.id();

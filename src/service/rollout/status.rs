@@ -60,12 +60,10 @@ fn member_body(member: &MemberSummary, group: Option<&Group>) -> RolloutMemberBo
         Some(Some(Slot::Reload)) => Some("updating"),
         Some(Some(Slot::Restart)) => Some("restarting"),
     };
-    let state = member.row.zip(group);
-    let state = state.and_then(|(row, group)| group.revision_state(row));
     RolloutMemberBody {
         pod: line(&member.name),
         revision: member.row.map(|row| row.revision.to_string()),
-        state: state.map(str::to_owned),
+        state: member.state(group).map(str::to_owned),
         activity: activity.map(str::to_owned),
         available: member.available,
     }

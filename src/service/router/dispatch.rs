@@ -258,8 +258,7 @@ impl Service {
         ) {
             self.leadership.record_failure();
         }
-        let ended = self.lifecycle.status().last_end;
-        self.log(notice_log::line(notice, ended.as_deref()));
+        self.log(notice_log::line(notice, &self.lifecycle.status()));
         if matches!(notice, Notice::RestartDue { .. })
             && let Some(bind) = self.configuration.changed_bind()
         {

@@ -115,10 +115,7 @@ fn wait_prints_each_step_and_survives_outage() {
     let new = revision("new");
     waiting.expect("warning: cannot read Deployment");
     proxy.open();
-    waiting.expect(
-        "waiting for a member to become healthy and join; if this lasts, check a Pod's log\n",
-    );
-    waiting.expect("is ready, but has not joined");
+    waiting.expect("waiting for the first Pod to become healthy and join\n");
     // The state is complete, but for the previous content of the ConfigMap.
     group.store(record("old", "old", &[OLD; 3]));
     waiting.expect(&format!(
@@ -137,7 +134,7 @@ fn wait_prints_each_step_and_survives_outage() {
     group.serving([false, true, true]);
     group.store(record("old", "new", &[OLD, OLD, NEW]));
     proxy.open();
-    waiting.expect("1 of 3 members updated; waiting for demo-0 to become available;");
+    waiting.expect("1 of 3 members updated; waiting for demo-0 to become available\n");
     group.updated(2, 3);
     group.serving([true; 3]);
     group.store(record("new", "new", &[NEW; 3]));

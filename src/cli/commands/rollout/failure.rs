@@ -1,4 +1,4 @@
-//! Describes a failed change: the outcome, the program's own error, and what the Pods run now.
+//! Describes a failed change: the program's own error, the outcome, and what the Pods run now.
 
 use kubesup_rollout::{Cause, Group, Load, Row, Verdict};
 use kubesup_settings::printable;
@@ -91,8 +91,8 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     Some(lines)
 }
 
-/// Returns the outcome with its reason, and then the indented lines of the Pod's error, without repeating either.
-fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<String> {
+/// Returns the lines of the Pod's error, and then the outcome with its reason, without repeating either.
+pub(super) fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<String> {
     // The Pod's error can be the reason or its end, together with the private text that the rollout state omits.
     let details: Vec<&str> = error
         .iter()
@@ -111,17 +111,20 @@ fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<
         Some((start, end)) if is_repeated(end) => start,
         _ => reason,
     };
-    let mut lines = vec![format!("{outcome}: {}.", reason.trim_end_matches('.'))];
-    lines.extend(details.iter().map(|line| format!("  {line}")));
+    let mut lines = quote(pod, &details);
+    lines.push(format!("{outcome}: {}.", reason.trim_end_matches('.')));
     if error.is_empty() {
-        lines.push(format!("  {}", log_hint(pod)));
+        lines.push(format!(
+            "To see the program's own error, run kubectl logs {pod}."
+        ));
     }
     lines
 }
 
-/// Returns the sentence that replaces an error that the command cannot show.
-pub(super) fn log_hint(pod: &str) -> String {
-    format!("To see the program's own error, run kubectl logs {pod}.")
+/// Returns a Pod's output as escaped lines. Their prefix distinguishes them from the command's own lines.
+pub(super) fn quote(pod: &str, output: &[impl AsRef<str>]) -> Vec<String> {
+    let lines = output.iter().map(|it| format!("[{pod}] {}", it.as_ref()));
+    lines.map(|it| printable::line(&it).into_owned()).collect()
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.
@@ -153,15 +156,15 @@ mod tests {
         );
         assert_eq!(
             lines("line 1", "line 1: typo"),
-            ["Failed: line 1.", "  typo"]
+            ["[a] typo", "Failed: line 1."]
         );
         assert_eq!(
             lines("CRITICAL: GET on port 80", "GET /a on port 80"),
-            ["Failed: CRITICAL.", "  GET /a on port 80"]
+            ["[a] GET /a on port 80", "Failed: CRITICAL."]
         );
         assert_eq!(
             lines("hook: status 1", "typo"),
-            ["Failed: hook: status 1.", "  typo"]
+            ["[a] typo", "Failed: hook: status 1."]
         );
     }
 }

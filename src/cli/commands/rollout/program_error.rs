@@ -3,7 +3,7 @@
 use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_service::history::{Change, ChangeAction, ChangeResult, HookRun};
 use kubesup_service::status_body::ConfigurationBody;
-use kubesup_settings::Hook;
+use kubesup_settings::{Hook, truncate};
 
 /// Maximum number of lines of the program's error. The last lines usually name the cause.
 const MAX_ERROR_LINES: usize = 10;
@@ -80,7 +80,30 @@ pub(super) fn last_output<'a>(changes: impl Iterator<Item = &'a Change>) -> Opti
     Some(last_lines(failed.output.clone()))
 }
 
-fn last_lines(mut lines: Vec<String>) -> Vec<String> {
+/// Returns the program's last exit with an error, unless it has since passed a health check or received an edit.
+pub(super) fn last_crash(history: &[Change]) -> Option<&HookRun> {
+    let is_recent = |it: &&Change| {
+        !matches!(it.health.as_deref(), Some("OK" | "WARNING"))
+            && (it.revision.is_none() || it.action == ChangeAction::Start)
+    };
+    let changes = history.iter().take_while(is_recent);
+    let mut runs = changes.flat_map(|change| change.hooks.iter().rev());
+    runs.find(|run| run.hook == Hook::Run.name() && run.exit_code.is_some_and(|code| code != 0))
+}
+
+/// Returns the end of the program's output in a container's log, without the repetitions from its restarts.
+pub(super) fn of_log(log: &str) -> Vec<String> {
+    // kubesup's own lines have their level after a timestamp with microseconds.
+    let is_own = |line: &&str| matches!(line.get(26..34), Some("Z  INFO " | "Z  WARN "));
+    let mut lines = Vec::new();
+    for line in log.lines().filter(|it| !is_own(it)).map(truncate::line) {
+        lines.retain(|known| *known != line);
+        lines.push(line);
+    }
+    last_lines(lines)
+}
+
+pub(super) fn last_lines(mut lines: Vec<String>) -> Vec<String> {
     lines.split_off(lines.len().saturating_sub(MAX_ERROR_LINES))
 }
 
@@ -144,6 +167,13 @@ mod tests {
         changes.splice(..0, [exit("unrelated"), rejected]);
         assert_eq!(error(&changes), ["typo"]);
         assert_eq!(program_error(&[], revision, "known"), [""; 0]);
+    }
+
+    #[test]
+    fn log_has_each_line_of_program_once() {
+        let start = "2027-01-02T08:45:32.491928Z  INFO main process started, PID 7\ntypo\n\
+                     2027-01-02T08:45:32.591928Z  WARN the program exited with status 1\n";
+        assert_eq!(of_log(&start.repeat(2)), ["typo"]);
     }
 
     #[test]

@@ -10,8 +10,14 @@ use kubesup_rollout::{
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
-use super::unready::{Blocked, UnreadyPod};
+use super::unready::UnreadyPod;
 use crate::display::table::{ColorMode, plain, table};
+
+/// How long a step of `kubesup rollout status --wait` lasts before the command shows why a Pod is still starting.
+const SLOW_STEP: Duration = Duration::from_secs(15);
+
+/// How long a step of `kubesup rollout status --wait` lasts before the command gives advice.
+const STALLED_STEP: Duration = Duration::from_secs(90);
 
 /// A group's rollout, compared with the live ConfigMaps and the workload.
 pub(super) struct Report {
@@ -80,29 +86,35 @@ impl Report {
         Some((deadline, message))
     }
 
-    /// Returns the warnings and the progress, for `--wait`.
-    pub(super) fn lines(&self) -> Vec<String> {
+    /// Returns the lines of `--wait`: the warnings, the progress, and the details of a step that has taken `elapsed`.
+    pub(super) fn lines(&self, elapsed: Duration) -> Vec<String> {
         let warnings = self.warnings().into_iter();
-        let warnings = warnings.map(|warning| format!("warning: {warning}"));
-        let unready = self.details.unready.as_ref();
-        // Otherwise, the failure message has the output.
-        let output = unready.filter(|pod| matches!(pod.blocks, None | Some(Blocked::Start)));
-        warnings
-            .chain(unready.map(UnreadyPod::line))
-            .chain(output.into_iter().flat_map(UnreadyPod::output))
-            .chain(self.join_hint())
-            .chain([self.progress()])
-            .collect()
+        let mut lines: Vec<_> = warnings.map(|it| format!("warning: {it}")).collect();
+        if let Some(pod) = &self.details.unready
+            && (pod.diagnosis.condition.is_error() || elapsed >= SLOW_STEP)
+        {
+            lines.extend(pod.output());
+            lines.push(pod.line());
+        }
+        let progress = self.progress();
+        lines.push(match self.summary.waiting.as_ref().and_then(Wait::advice) {
+            Some(advice) if elapsed >= STALLED_STEP => {
+                format!("{progress}; if this takes longer than you expect, {advice}")
+            }
+            _ => progress,
+        });
+        lines
     }
 
-    /// Returns the progress line of a rejection that can end by itself, and the members' `rollout-timeout`.
-    pub(super) fn temporary_rejection(&self) -> Option<(String, Duration)> {
+    /// Returns the Pod and the progress line of a rejection that can end by itself, and the members' `rollout-timeout`.
+    pub(super) fn temporary_rejection(&self) -> Option<(String, String, Duration)> {
         let Verdict::Rejected { pod, rejection } = self.verdict() else {
             return None;
         };
         let row = self.summary.group.as_ref()?.rows.values().next()?;
         let line = format!("waiting for {pod} to recover: {}", rejection.reason);
-        (!rejection.is_final).then(|| (printable::line(&line).into_owned(), row.settings.timeout))
+        let line = printable::line(&line).into_owned();
+        (!rejection.is_final).then_some((pod, line, row.settings.timeout))
     }
 
     /// Returns a problem with which the rollout cannot finish.
@@ -120,23 +132,14 @@ impl Report {
         Some(&member.name)
     }
 
-    /// Names a Pod that serves without having joined. Only that Pod knows the cause, such as a missing permission.
-    fn join_hint(&self) -> Option<String> {
-        if self.phase() != RolloutPhase::Progressing {
-            return None;
-        }
-        let mut members = self.summary.members.iter();
-        let member = members.find(|it| it.available && it.row.is_none())?;
-        let pod = printable::line(&member.name);
-        Some(format!(
-            "{pod} is ready, but has not joined; if this lasts, see kubectl logs {pod}"
-        ))
-    }
-
     /// Returns one line with the result of the latest revision, or with the next step.
-    fn progress(&self) -> String {
+    pub(super) fn progress(&self) -> String {
         let latest = self.latest.id();
+        let mut members = self.summary.members.iter();
         let line = match self.verdict() {
+            Verdict::Complete if members.all(|it| it.row.is_some_and(|row| row.is_unchanged)) => {
+                format!("revision {latest} successfully rolled out, but the edit changed no file")
+            }
             Verdict::Complete => format!("revision {latest} successfully rolled out"),
             Verdict::NoReplicas => {
                 "the workload has no replicas, so no Pod can test an edit".to_owned()
@@ -251,6 +254,11 @@ impl Report {
         if group.is_some_and(|group| group.workload.is_none()) {
             warnings.push(NO_WORKLOAD.to_owned());
         }
+        // The warnings can be those of the previous edit, or of a Pod that an update is about to replace.
+        let is_updating = matches!(self.summary.waiting, Some(Wait::Update(..)));
+        if let Some(group) = group.filter(|it| it.target == self.latest.id() && !is_updating) {
+            warnings.extend_from_slice(&group.warnings);
+        }
         let escape = |warning: &String| printable::line(warning).into_owned();
         warnings.iter().map(escape).collect()
     }
@@ -259,8 +267,8 @@ impl Report {
     pub(super) fn text(&self, object: &str) -> String {
         let mut lines = Vec::new();
         if let Some(pod) = &self.details.unready {
-            lines.push(pod.line());
             lines.extend(pod.output());
+            lines.push(pod.line());
             lines.push(String::new());
         }
         if let Some(WorkloadObject { workload, .. }) = self.owner.object() {
@@ -287,13 +295,14 @@ impl Report {
             lines.push(format!("warning: {warning}"));
         }
 
+        let group = self.summary.group.as_ref();
         let row = |member: &MemberSummary| {
             let revision = member.row.map(|row| row.revision.to_string());
             vec![
                 plain(&member.name),
                 plain(if member.available { "yes" } else { "no" }),
                 plain(&revision.unwrap_or_default()),
-                plain(self.state(member).unwrap_or_default()),
+                plain(member.state(group).unwrap_or_default()),
                 plain(&self.activity(member).join(", ")),
             ]
         };
@@ -313,7 +322,7 @@ impl Report {
                 "pod": member.name,
                 "available": member.available,
                 "revision": member.row.map(|row| row.revision),
-                "state": self.state(member),
+                "state": member.state(group),
                 "activity": self.activity(member),
             })
         });
@@ -344,11 +353,6 @@ impl Report {
             "members": members.collect::<Vec<_>>(),
             "errors": self.warnings(),
         })
-    }
-
-    /// Returns the state of a member's revision, or `None` if the member has not joined.
-    fn state(&self, member: &MemberSummary) -> Option<&'static str> {
-        self.summary.group.as_ref()?.revision_state(member.row?)
     }
 
     fn activity(&self, member: &MemberSummary) -> Vec<&'static str> {

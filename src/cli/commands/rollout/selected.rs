@@ -13,12 +13,12 @@ use kubesup_rollout::{
 };
 use kubesup_service::history::Change;
 use kubesup_service::status_body::StatusBody;
-use kubesup_settings::{ObjectKind, Settings, printable, truncate};
+use kubesup_settings::{ObjectKind, Settings, printable};
 use kubesup_state::rbac::{self, ROLLOUT_WRITES};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Action, Arguments};
-use super::program_error::{current_error, latest_error, program_error};
+use super::program_error::{current_error, latest_error, of_log, program_error};
 use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
@@ -33,8 +33,8 @@ use crate::display::changes::parse_history;
 /// The report is useful without the response, and the Pod may be unreachable.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Number of log lines that a report shows for a container that has exited. Several of them are kubesup's own.
-const LOG_LINES: i64 = 20;
+/// Number of log lines that a report reads from a container that has exited. Many of them are kubesup's own.
+const LOG_LINES: i64 = 40;
 
 const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP] or a workload such as deployment/web";
 
@@ -312,12 +312,11 @@ impl<'a> SelectedGroup<'a> {
         if let Some((container, mut diagnosis)) = Diagnosis::of_exit(pod) {
             if uses_secrets || kubesup_state::pod::has_secret_variables(pod) {
                 // The log is not redacted, and the output of this command often ends up in the log of a pipeline.
-                diagnosis.output = vec![super::failure::log_hint(name)];
                 return Some(diagnosis);
             }
             let log = timeout(QUERY_TIMEOUT, cluster.log(name, container, LOG_LINES)).await;
             let log = log.ok().flatten().unwrap_or_default();
-            diagnosis.output = log.lines().map(truncate::line).collect();
+            diagnosis.output = of_log(&log);
             return Some(diagnosis);
         }
         if let Some(reason) = port_forward::unavailable_reason(pod) {

@@ -7,7 +7,8 @@ use kubesup_service::history::Change;
 use kubesup_service::status_body::StatusBody;
 use kubesup_settings::printable;
 
-use super::program_error::last_output;
+use super::failure::{cause_lines, quote};
+use super::program_error::{last_crash, last_lines, last_output};
 
 /// How long a new Pod's program can stay down before `kubesup rollout status --wait` fails, unless `rollout-timeout` is
 /// shorter.
@@ -57,30 +58,42 @@ pub(super) enum Condition {
     Rejected,
     /// The program has exited.
     Down,
+    /// The program is starting again after an exit, since this time in Unix seconds.
+    Restarted(u64),
     /// The container has exited, after this many restarts.
     Exited(i32),
+}
+
+impl Condition {
+    /// Returns whether the condition cannot be a step of a normal start.
+    pub(super) fn is_error(self) -> bool {
+        !matches!(self, Condition::Pending | Condition::Starting)
+    }
 }
 
 impl Diagnosis {
     /// Returns the first failing readiness check in a `/v1/status` response.
     pub(super) fn of_status(status: &StatusBody<Change>) -> Option<Diagnosis> {
         let check = status.checks.iter().find(|it| it.required && !it.ok)?;
-        let is_rejected = check.name == "rendered" && !status.configuration.rejections.is_empty();
-        let has_exited = status.phase == "backing_off";
-        let output = if has_exited {
-            last_output(status.last_changes.iter().rev())
+        let (mut reason, mut output) = (check.reasons.join("; "), None);
+        let condition = if check.name == "rendered" && !status.configuration.rejections.is_empty() {
+            Condition::Rejected
+        } else if status.phase == "backing_off" {
+            output = last_output(status.last_changes.iter().rev());
+            Condition::Down
+        } else if let (Some(run), Some(_)) = (last_crash(&status.last_changes), status.pid) {
+            reason = format!(
+                "the program exited with status {}, and is starting again",
+                run.exit_code?
+            );
+            output = Some(last_lines(run.output.clone()));
+            Condition::Restarted(status.last_transition_at?)
         } else {
-            None
+            Condition::Starting
         };
         Some(Diagnosis {
-            condition: if is_rejected {
-                Condition::Rejected
-            } else if has_exited {
-                Condition::Down
-            } else {
-                Condition::Starting
-            },
-            reason: check.reasons.join("; "),
+            condition,
+            reason,
             output: output.unwrap_or_default(),
         })
     }
@@ -125,7 +138,11 @@ impl UnreadyPod {
             // The kubelet's backoff can delay a start that would succeed, so only a new exit counts.
             Condition::Exited(_) if self.diagnosis.condition == first => false,
             Condition::Exited(_) | Condition::Down => elapsed >= timeout.min(DOWN_TIMEOUT),
-            Condition::Starting => elapsed >= timeout,
+            // A slow program is hardly ever down, and its second start can still succeed.
+            Condition::Restarted(last) if let Condition::Restarted(first) = first => {
+                last.saturating_sub(first) >= DOWN_TIMEOUT.as_secs() || elapsed >= timeout
+            }
+            Condition::Starting | Condition::Restarted(_) => elapsed >= timeout,
             Condition::Pending => false,
         }
     }
@@ -136,15 +153,14 @@ impl UnreadyPod {
         printable::line(&line).into_owned()
     }
 
-    /// Returns the indented and escaped output.
-    pub(super) fn output(&self) -> impl Iterator<Item = String> {
-        let lines = self.diagnosis.output.iter();
-        lines.map(|line| format!("  {}", printable::line(line)))
+    /// Returns the escaped output.
+    pub(super) fn output(&self) -> Vec<String> {
+        quote(&self.name, &self.diagnosis.output)
     }
 
     /// Returns the escaped failure message. `workload` is a name such as `deployment/web`.
     pub(super) fn failure(&self, workload: &str) -> String {
-        let (pod, reason) = (&self.name, self.diagnosis.reason.trim_end_matches('.'));
+        let (pod, Diagnosis { reason, output, .. }) = (&self.name, &self.diagnosis);
         let (change, fix) = if self.blocks == Some(Blocked::Secret) {
             (
                 "A change to a Secret or a watched file".to_owned(),
@@ -165,17 +181,16 @@ impl UnreadyPod {
                 ),
             )
         };
-        let lead = format!("{change} failed on {pod}: {reason}.");
-        let mut lines = vec![printable::line(&lead).into_owned()];
-        lines.extend(self.output());
-        lines.push(printable::line(&fix).into_owned());
+        let mut lines = cause_lines(&format!("{change} failed on {pod}"), reason, output, pod);
+        lines.push(fix);
+        let lines: Vec<_> = lines.iter().map(|it| printable::line(it)).collect();
         lines.join("\n")
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Condition::{Down, Exited, Pending, Starting};
+    use super::Condition::{Down, Exited, Pending, Restarted, Starting};
     use super::*;
 
     #[test]
@@ -199,6 +214,11 @@ mod tests {
         assert_eq!(fails_after(Down, Starting, Some(300)), Some(300));
         assert_eq!(fails_after(Exited(1), Exited(2), Some(300)), Some(30));
         assert_eq!(fails_after(Exited(5), Exited(5), Some(300)), None);
+        assert_eq!(
+            fails_after(Restarted(5), Restarted(10), Some(300)),
+            Some(300)
+        );
+        assert_eq!(fails_after(Restarted(5), Restarted(50), Some(300)), Some(0));
         assert_eq!(fails_after(Pending, Pending, Some(300)), None);
     }
 }

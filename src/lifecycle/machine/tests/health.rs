@@ -144,11 +144,12 @@ fn hung_check_counts_as_failure() {
     assert_eq!(life.ended(Hook::HealthCheck, 137), ["signal run 15"]);
 }
 
-/// Returns the health message after a check that exits after 2 s.
+/// Returns the health message after a check of a healthy program has exited.
 fn health_message(policy: Policy, code: i32, output: &[&str], cause: ExitCause) -> String {
     let mut life = Harness::new(policy);
     life.delivered(&[RUN, ("hooks/health-check", "")]);
-    life.now += 2 * S;
+    life.ended(Hook::HealthCheck, 0);
+    assert_eq!(life.next(), ["start health-check"]);
     let output = output.iter().map(|line| (*line).to_owned()).collect();
     life.end(Hook::HealthCheck, code, output, cause);
     let shown = life.machine.status().health_line();
@@ -162,11 +163,11 @@ fn health_message_includes_first_line_and_exit() {
     let none = ExitCause::default();
     assert_eq!(
         health_message(policy(), 2, &["", "no master", "more"], none),
-        "health is CRITICAL: no master (the health check exited with status 2 after 2.0s)"
+        "health is CRITICAL: no master (the health check exited with status 2)"
     );
     assert_eq!(
         health_message(policy(), 1, &[], none),
-        "health is WARNING: the health check exited with status 1 after 2.0s"
+        "health is WARNING: the health check exited with status 1"
     );
     let killed = ExitCause {
         signal: Some(9),
@@ -188,7 +189,7 @@ fn health_message_includes_first_line_and_exit() {
     assert_eq!(
         life,
         "health is CRITICAL: the health check was killed by an external SIGKILL: out of memory (limit \
-         64Mi) after 2.0s"
+         64Mi)"
     );
 }
 

@@ -24,8 +24,8 @@ pub struct Leaf<'a> {
     pub origin: String,
     /// Whether the value must be redacted.
     pub sensitivity: Sensitivity,
-    /// The layers that set this path, in order of increasing precedence.
-    pub(super) layers: Vec<&'a Layer>,
+    /// The layers that set this path and their values, in order of increasing precedence.
+    pub(super) layers: Vec<(&'a Layer, &'a Value)>,
 }
 
 impl Layers {
@@ -121,7 +121,7 @@ fn explain<'a>(
                         .map(|layer| layer.origin.locate(&value_path.path).to_string())
                         .unwrap_or_default(),
                     sensitivity: layer.map(|layer| layer.sensitivity).unwrap_or_default(),
-                    layers: candidates.iter().map(|(layer, _)| *layer).collect(),
+                    layers: candidates,
                     path: value_path.path,
                     pointer: value_path.pointer,
                     value,

@@ -137,10 +137,7 @@ fn status_names_member_that_delays_restarts() {
     world.change(Change::Edit(New));
     world.run(40);
     assert!(world.log.restarts.is_empty());
-    assert_eq!(
-        waiting(&world),
-        "waiting for web-003 to become available; if this lasts, check the log, and fix or delete the Pod"
-    );
+    assert_eq!(waiting(&world), "waiting for web-003 to become available");
     world.pods[3].is_broken = false;
     finish(&mut world, Complete, New);
 }

@@ -1,0 +1,90 @@
+//! Tests that normal progress reads as normal, and that a failure names its real cause.
+
+use serde_json::json;
+
+use super::assert_outcome;
+use super::group::Group;
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn slow_start_and_good_edit_print_no_alarm_or_advice() {
+    let mut group = Group::empty();
+    group.fail(&["*"]);
+    group.add(0);
+    group.add(1);
+    group.expect_log(0, "cannot reach the database");
+    let mut output = group.wait("3s").stdout;
+    group.fail(&[]);
+    output += &group.wait("3m").stdout;
+    group.edit("restart");
+    output += &group.wait("3m").stdout;
+    assert_eq!(
+        output.matches("successfully rolled out").count(),
+        2,
+        "{output}"
+    );
+    output += &group.kubesup(0).log();
+    for text in ["CRITICAL", "warning", "; if this"] {
+        assert!(!output.contains(text), "{text}: {output}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn unhealthy_pod_is_not_called_stable() {
+    let mut group = Group::new(2);
+    group.fail(&["* demo-1"]);
+    group.expect_status("waiting for demo-1 to become available");
+    let status = group.command(&["status"]).stdout;
+    let row = status.lines().find(|line| line.starts_with("demo-1  "));
+    assert!(
+        row.is_some_and(|row| row.contains(" unavailable ")),
+        "{status}"
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn slow_program_that_keeps_exiting_fails_release_with_its_error() {
+    let mut group = Group::new(1);
+    let program = "#!/bin/sh\nsleep 16\necho wrong password\nexit 1\n";
+    group.package.write("hooks/run", program);
+    group.fail(&["* demo-1"]);
+    group.annotations["kubesup.dev/restart-budget"] = json!("unlimited");
+    for setting in ["min", "max"] {
+        group.annotations[format!("kubesup.dev/service-{setting}-backoff-period")] = json!("1ms");
+    }
+    group.deploy(1);
+    group.create_pod(1);
+    group.report_updated(1);
+    let server = group.forwarding_server();
+    let arguments = [
+        "rollout",
+        "status",
+        "deployment/demo",
+        "--wait",
+        "--timeout=100s",
+    ];
+    let outcome = group.run_with(&server.kubeconfig(), &arguments);
+    assert_outcome(&outcome, 1, "update of deployment/demo failed on demo-1");
+    let error = "[demo-1] wrong password\n";
+    assert!(
+        outcome.log.starts_with(error) && outcome.stdout.contains(error),
+        "{outcome:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn canary_that_kubelet_stops_names_liveness_probe() {
+    let mut group = Group::new(2);
+    group.reads_cache = true;
+    let canary = group.hold("health-check new *", "new");
+    let container = group.pods.get_mut(&canary).and_then(|pod| pod.1.as_mut());
+    let container = container.expect("a container");
+    container.signal(15);
+    container.wait_exit();
+    group.restart(canary);
+    group.settle("Failed", "old");
+    assert_outcome(&group.command(&["status"]), 1, "its liveness probe failed");
+}
