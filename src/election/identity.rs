@@ -1,7 +1,5 @@
 //! Defines a candidate's holder identity: `<pod>/<container>/<uid>/<nonce>`.
 
-use std::fmt;
-
 use kubesup_settings::names::is_name;
 
 /// Splits a `holderIdentity` into `<pod>/<container>/<uid>/<nonce>`, or returns `None` if the format differs.
@@ -15,7 +13,8 @@ pub fn identity_parts(text: &str) -> Option<[&str; 4]> {
 }
 
 /// Identifies a single run of kubesup in a container of a Pod.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, derive_more::Display)]
+#[display("{pod}/{container}/{uid}/{nonce}")]
 pub struct HolderIdentity {
     /// The Pod's name.
     pub pod: String,
@@ -52,16 +51,6 @@ impl HolderIdentity {
     /// Returns Habitat's `member_id`: the Pod's UID without dashes.
     pub fn member_id(&self) -> String {
         self.uid.replace('-', "")
-    }
-}
-
-impl fmt::Display for HolderIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}/{}/{}/{}",
-            self.pod, self.container, self.uid, self.nonce
-        )
     }
 }
 

@@ -43,7 +43,6 @@ pub mod role;
 mod tests;
 pub mod transfer;
 
-use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -300,32 +299,42 @@ pub enum Progress {
 }
 
 /// The reason why leadership ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
 pub enum LeadershipEndReason {
     /// No renewal succeeded before the renew deadline.
+    #[display("the Lease was not renewed in time")]
     Deadline,
     /// The Lease has another holder or is marked as released.
+    #[display("this member no longer holds the Lease")]
     LeaseLost,
     /// This Pod was replaced by a Pod with the same name.
+    #[display("this Pod was replaced by a Pod with the same name")]
     Gone,
     /// kubesup received a stop signal, or this Pod is terminating.
+    #[display("leaving")]
     Leaving,
     /// The main process or `init` exited unexpectedly.
+    #[display("the main process exited unexpectedly")]
     Failed,
     /// The health check kept failing.
+    #[display("the health check keeps failing")]
     Unhealthy,
     /// The program could not be promoted.
+    #[display("the program could not be promoted; see /readyz?verbose")]
     Stuck,
     /// An operator requested a transfer.
+    #[display("a transfer was requested")]
     Transfer,
     /// The program must restart to apply a change.
+    #[display("the program must restart to apply a change")]
     Restart,
 }
 
 /// An election event that is reported once.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, derive_more::Display)]
 pub enum Notice {
     /// This member became the leader.
+    #[display("acquired leadership in term {term} (acquire version {acquire_version})")]
     Leading {
         /// The new term.
         term: u64,
@@ -333,6 +342,7 @@ pub enum Notice {
         acquire_version: String,
     },
     /// This member is stepping down or has lost leadership.
+    #[display("ending leadership in term {term}: {reason}")]
     Demoting {
         /// The term that is ending.
         term: u64,
@@ -340,16 +350,21 @@ pub enum Notice {
         reason: LeadershipEndReason,
     },
     /// The program is being killed, because the demotion timed out.
+    #[display("killing the main process, which was the leader in term {term}")]
     Killing {
         /// The term that is ending.
         term: u64,
     },
     /// This member released the Lease.
+    #[display("released the Lease for term {term}")]
     Released {
         /// The term that ended.
         term: u64,
     },
     /// This member is releasing a Lease that a previous run of this container holds.
+    #[display(
+        "releasing the Lease for term {term}, held by {holder} from a previous run of this container"
+    )]
     Predecessor {
         /// The identity of the previous run.
         holder: String,
@@ -357,59 +372,11 @@ pub enum Notice {
         term: u64,
     },
     /// Another member is the leader.
+    #[display("{holder} is the leader in term {term}")]
     NewLeader {
         /// The leader's identity.
         holder: String,
         /// The leader's term.
         term: u64,
     },
-}
-
-impl fmt::Display for LeadershipEndReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            LeadershipEndReason::Deadline => "the Lease was not renewed in time",
-            LeadershipEndReason::LeaseLost => "this member no longer holds the Lease",
-            LeadershipEndReason::Gone => "this Pod was replaced by a Pod with the same name",
-            LeadershipEndReason::Leaving => "leaving",
-            LeadershipEndReason::Failed => "the main process exited unexpectedly",
-            LeadershipEndReason::Unhealthy => "the health check keeps failing",
-            LeadershipEndReason::Stuck => "the program could not be promoted; see /readyz?verbose",
-            LeadershipEndReason::Transfer => "a transfer was requested",
-            LeadershipEndReason::Restart => "the program must restart to apply a change",
-        })
-    }
-}
-
-impl fmt::Display for Notice {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Notice::Leading {
-                term,
-                acquire_version,
-            } => write!(
-                f,
-                "acquired leadership in term {term} (acquire version {acquire_version})"
-            ),
-            Notice::Demoting { term, reason } => {
-                write!(f, "ending leadership in term {term}: {reason}")
-            }
-            Notice::Killing { term } => {
-                write!(
-                    f,
-                    "killing the main process, which was the leader in term {term}"
-                )
-            }
-            Notice::Released { term } => write!(f, "released the Lease for term {term}"),
-            Notice::Predecessor { holder, term } => {
-                write!(
-                    f,
-                    "releasing the Lease for term {term}, held by {holder} from a previous run of this container"
-                )
-            }
-            Notice::NewLeader { holder, term } => {
-                write!(f, "{holder} is the leader in term {term}")
-            }
-        }
-    }
 }

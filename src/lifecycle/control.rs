@@ -1,26 +1,16 @@
 //! Defines control requests and their responses.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// A request that an operator sends over the control socket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum ControlRequest {
     /// Restart the program.
+    #[display("kubesup restart")]
     Restart,
     /// Reload the program's configuration.
+    #[display("kubesup reconfigure")]
     Reconfigure,
-}
-
-impl fmt::Display for ControlRequest {
-    /// Formats the request as the command that sends it.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ControlRequest::Restart => f.write_str("kubesup restart"),
-            ControlRequest::Reconfigure => f.write_str("kubesup reconfigure"),
-        }
-    }
 }
 
 /// The response to a control request.

@@ -2,8 +2,6 @@
 //!
 //! The history, metrics and Events report these values and never infer them from process activity.
 
-use std::fmt;
-
 use kubesup_settings::signal;
 
 use super::Hook;
@@ -29,16 +27,19 @@ pub struct DecisionRecord {
 }
 
 /// The cause of a decision.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum DecisionCause {
     /// New files were delivered.
+    #[display("rendered files changed")]
     Delivered {
         /// The ID of the history entry, if any.
         change: Option<u64>,
     },
     /// The program's configuration may differ from the files on disk.
+    #[display("the program's configuration may differ from the files on disk")]
     UnknownConfig,
     /// The main process, `init` or `install` exited unexpectedly.
+    #[display("{notice}")]
     Ended {
         /// The job.
         job: Hook,
@@ -46,45 +47,29 @@ pub enum DecisionCause {
         notice: Box<Notice>,
     },
     /// Consecutive health checks failed.
+    #[display("{}", Notice::Unhealthy { failures: *failures })]
     Unhealthy {
         /// The number of failures.
         failures: u32,
     },
     /// A reload hook requested a restart.
+    #[display("{}", Notice::RestartRequested(*_0))]
     HookRequest(Hook),
     /// A control request.
+    #[display("requested by {_0}")]
     Control(ControlRequest),
     /// The demotion timed out.
+    #[display("demotion timed out")]
     DemotionTimeout,
     /// A stop signal.
+    #[display("received {}", signal::display(*signal))]
     Stop {
         /// The signal number.
         signal: i32,
     },
     /// This Pod is terminating.
+    #[display("this Pod is terminating")]
     Deleted,
-}
-
-impl fmt::Display for DecisionCause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DecisionCause::Delivered { .. } => write!(f, "rendered files changed"),
-            DecisionCause::UnknownConfig => write!(
-                f,
-                "the program's configuration may differ from the files on disk"
-            ),
-            DecisionCause::Ended { notice, .. } => write!(f, "{notice}"),
-            DecisionCause::Unhealthy { failures } => {
-                let failures = *failures;
-                write!(f, "{}", Notice::Unhealthy { failures })
-            }
-            DecisionCause::HookRequest(hook) => Notice::RestartRequested(*hook).fmt(f),
-            DecisionCause::Control(request) => write!(f, "requested by {request}"),
-            DecisionCause::DemotionTimeout => write!(f, "demotion timed out"),
-            DecisionCause::Stop { signal } => write!(f, "received {}", signal::display(*signal)),
-            DecisionCause::Deleted => write!(f, "this Pod is terminating"),
-        }
-    }
 }
 
 /// The action that a decision requires.

@@ -1,6 +1,5 @@
 //! Defines the events that the lifecycle reports, and their messages.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,23 +11,27 @@ use crate::reconfigure::ReloadError;
 use crate::status::{self, TerminationReason};
 
 /// The result of draining this Pod's endpoints.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Drained {
     /// No EndpointSlice contains the Pod.
+    #[display("skipping drain: this Pod is not in any EndpointSlice")]
     InNoService,
     /// In every EndpointSlice, the Pod is absent, terminating or not serving.
+    #[display("this Pod's endpoints were removed")]
     Gone,
 }
 
 /// A lifecycle event to log.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Notice {
     /// The main process started.
+    #[display("main process started, PID {pid}")]
     Started {
         /// The process ID.
         pid: i32,
     },
     /// The main process or `init` exited unexpectedly.
+    #[display("{} {}", job.subject(), cause.with_code(*code))]
     Failed {
         /// The job.
         job: Hook,
@@ -40,6 +43,7 @@ pub enum Notice {
         output: Vec<String>,
     },
     /// The main process, `init` or `install` could not be executed.
+    #[display("{} could not be started: {error}", job.subject())]
     NotStarted {
         /// The job.
         job: Hook,
@@ -47,6 +51,7 @@ pub enum Notice {
         error: String,
     },
     /// The main process failed within one second of starting.
+    #[display("the program {} after {duration:.1?} (failed to start)", cause.with_code(*code))]
     FailedToStart {
         /// The exit status.
         code: i32,
@@ -58,18 +63,22 @@ pub enum Notice {
         output: Vec<String>,
     },
     /// The main process restarts because of consecutive health check failures.
+    #[display("restarting after {}", count((*failures).into(), "consecutive failed health check"))]
     Unhealthy {
         /// The number of failures.
         failures: u32,
     },
     /// A shutdown or a restart is waiting for the endpoints to be removed.
+    #[display("draining: waiting up to {timeout:.1?} for this Pod's endpoints to be removed")]
     Draining {
         /// The drain timeout.
         timeout: Duration,
     },
     /// The drain finished.
+    #[display("{_0}")]
     Drained(Drained),
     /// The program exited, and kubesup is waiting for its remaining processes.
+    #[display("waiting for remaining processes to exit, for up to {grace:.1?}: {remaining}")]
     Remaining {
         /// The remaining processes.
         remaining: RemainingProcesses,
@@ -77,19 +86,29 @@ pub enum Notice {
         grace: Duration,
     },
     /// The main process exited with status 0 and left processes running, which indicates that it daemonized.
+    #[display("the program {}", daemonized(_0))]
     Daemonized(RemainingProcesses),
     /// The main process exited with status 0 and left no processes, but is configured as a long-running service.
+    #[display("the program {}", EXITED_CLEANLY)]
     ExitedCleanly,
     /// The remaining processes were sent SIGKILL.
+    #[display("killed remaining processes: {_0}")]
     RemainingKilled(RemainingProcesses),
     /// Some processes are still running after SIGKILL.
+    #[display("some processes are still running after SIGKILL, continuing without waiting")]
     RemainingUnkillable,
     /// A new render requires a restart.
+    #[display("restart required: {}", reason.description())]
     RestartDue {
         /// The reason for the restart.
         reason: TerminationReason,
     },
     /// kubesup is stopping the main process.
+    #[display(
+        "stopping the main process with {}, waiting up to {grace:.1?} for it to exit{}",
+        kubesup_settings::signal::display(*signal),
+        if *is_demotion { " (only demotion-timeout after a failure or a lost Lease)" } else { "" }
+    )]
     Stopping {
         /// The stop signal.
         signal: i32,
@@ -99,15 +118,19 @@ pub enum Notice {
         is_demotion: bool,
     },
     /// A job did not stop within its grace period.
+    #[display("{} did not stop in time and was killed", _0.subject())]
     Killed(Hook),
     /// A hook timed out.
+    #[display("{} timed out and was killed", _0.subject())]
     TimedOut(Hook),
     /// A reload succeeded.
+    #[display("{}", if *signaled { "signaled the program to reload" } else { "reconfigured the program" })]
     Reconfigured {
         /// Whether kubesup only sent a signal.
         signaled: bool,
     },
     /// A reload failed and will be retried.
+    #[display("{error}, retrying in {retry:.1?}")]
     ReconfigureFailed {
         /// The failure.
         error: ReloadError,
@@ -115,8 +138,10 @@ pub enum Notice {
         retry: Duration,
     },
     /// A reload hook requested a restart.
+    #[display("{} requested a restart (status {RESTART_EXIT_CODE})", _0.subject())]
     RestartRequested(Hook),
     /// Another hook failed.
+    #[display("{} failed with status {code}", job.subject())]
     HookFailed {
         /// The job.
         job: Hook,
@@ -124,112 +149,22 @@ pub enum Notice {
         code: i32,
     },
     /// The program restarts after this backoff.
+    #[display("backing off for {_0:.1?} before restarting")]
     BackingOff(Duration),
     /// The restart budget is exhausted, and kubesup exits.
+    #[display("restart budget exhausted, exiting with status {code}")]
     BudgetExhausted {
         /// The last exit status of the child process, which kubesup exits with.
         code: i32,
     },
     /// The health changed.
+    #[display("{}", status::health_line(*health, reason.as_deref()))]
     Health {
         /// The new health.
         health: status::Health,
         /// The output and exit status of the check, if the result was not OK.
         reason: Option<Arc<str>>,
     },
-}
-
-impl fmt::Display for Notice {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Notice::Started { pid } => write!(f, "main process started, PID {pid}"),
-            Notice::Failed {
-                job, code, cause, ..
-            } => {
-                write!(f, "{} {}", job.subject(), cause.with_code(*code))
-            }
-            Notice::NotStarted { job, error } => {
-                write!(f, "{} could not be started: {error}", job.subject())
-            }
-            Notice::FailedToStart {
-                code,
-                cause,
-                duration,
-                ..
-            } => write!(
-                f,
-                "the program {} after {duration:.1?} (failed to start)",
-                cause.with_code(*code)
-            ),
-            Notice::Unhealthy { failures } => {
-                let checks = count((*failures).into(), "consecutive failed health check");
-                write!(f, "restarting after {checks}")
-            }
-            Notice::Draining { timeout } => write!(
-                f,
-                "draining: waiting up to {timeout:.1?} for this Pod's endpoints to be removed"
-            ),
-            Notice::Drained(Drained::InNoService) => {
-                write!(f, "skipping drain: this Pod is not in any EndpointSlice")
-            }
-            Notice::Drained(Drained::Gone) => write!(f, "this Pod's endpoints were removed"),
-            Notice::Remaining { remaining, grace } => write!(
-                f,
-                "waiting for remaining processes to exit, for up to {grace:.1?}: {remaining}"
-            ),
-            Notice::Daemonized(remaining) => write!(f, "the program {}", daemonized(remaining)),
-            Notice::ExitedCleanly => write!(f, "the program {EXITED_CLEANLY}"),
-            Notice::RemainingKilled(remaining) => {
-                write!(f, "killed remaining processes: {remaining}")
-            }
-            Notice::RemainingUnkillable => write!(
-                f,
-                "some processes are still running after SIGKILL, continuing without waiting"
-            ),
-            Notice::RestartDue { reason } => {
-                write!(f, "restart required: {}", reason.description())
-            }
-            Notice::Stopping {
-                signal,
-                grace,
-                is_demotion,
-            } => {
-                let signal = kubesup_settings::signal::display(*signal);
-                write!(
-                    f,
-                    "stopping the main process with {signal}, waiting up to {grace:.1?} for it to exit"
-                )?;
-                if *is_demotion {
-                    f.write_str(" (only demotion-timeout after a failure or a lost Lease)")?;
-                }
-                Ok(())
-            }
-            Notice::Killed(job) => {
-                write!(f, "{} did not stop in time and was killed", job.subject())
-            }
-            Notice::TimedOut(job) => write!(f, "{} timed out and was killed", job.subject()),
-            Notice::Reconfigured { signaled: false } => write!(f, "reconfigured the program"),
-            Notice::Reconfigured { signaled: true } => write!(f, "signaled the program to reload"),
-            Notice::ReconfigureFailed { error, retry } => {
-                write!(f, "{error}, retrying in {retry:.1?}")
-            }
-            Notice::RestartRequested(hook) => write!(
-                f,
-                "{} requested a restart (status {RESTART_EXIT_CODE})",
-                hook.subject()
-            ),
-            Notice::HookFailed { job, code } => {
-                write!(f, "{} failed with status {code}", job.subject())
-            }
-            Notice::BackingOff(time) => write!(f, "backing off for {time:.1?} before restarting"),
-            Notice::BudgetExhausted { code } => {
-                write!(f, "restart budget exhausted, exiting with status {code}")
-            }
-            Notice::Health { health, reason } => {
-                f.write_str(&status::health_line(*health, reason.as_deref()))
-            }
-        }
-    }
 }
 
 /// The hint for a task that runs as a long-running service.

@@ -1,6 +1,5 @@
 //! Defines the lifecycle status that `/services`, `/readyz` and the history report.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,16 +101,20 @@ pub enum Phase {
 }
 
 /// The result of a health check, as defined by Habitat.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
 pub enum Health {
     /// Exit status 0.
+    #[display("OK")]
     Ok,
     /// Exit status 1.
+    #[display("WARNING")]
     Warning,
     /// Exit status 2, or a stopped program without a health check.
+    #[display("CRITICAL")]
     Critical,
     /// Any other exit status, a hook that timed out or cannot run, or no check has run yet.
     #[default]
+    #[display("UNKNOWN")]
     Unknown,
 }
 
@@ -119,18 +122,6 @@ impl Health {
     /// Returns whether the check has passed. Readiness, leadership and rollouts treat any other result as a failure.
     pub fn is_passing(self) -> bool {
         matches!(self, Health::Ok | Health::Warning)
-    }
-}
-
-impl fmt::Display for Health {
-    /// Formats the health as Habitat does.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Health::Ok => "OK",
-            Health::Warning => "WARNING",
-            Health::Critical => "CRITICAL",
-            Health::Unknown => "UNKNOWN",
-        })
     }
 }
 

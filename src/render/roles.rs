@@ -1,7 +1,6 @@
 //! Renders a revision in each role of a leader election, so that an error does not first appear during a failover.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use kubesup_state::{ClusterState, DEFAULT_PORT, Election, Leader, Progress, ServiceMember};
@@ -21,21 +20,14 @@ pub enum Roles {
     All,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub(crate) enum Role {
+    #[display("as the leader")]
     Leader,
+    #[display("as a follower")]
     Follower,
+    #[display("without a leader")]
     Leaderless,
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Role::Leader => "as the leader",
-            Role::Follower => "as a follower",
-            Role::Leaderless => "without a leader",
-        })
-    }
 }
 
 /// Returns the result of `render` in each role, or the errors of the first role that fails. The errors name that role,

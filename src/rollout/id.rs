@@ -51,14 +51,21 @@ impl TryFrom<String> for Digest {
 
 /// The hash of the ConfigMaps that a Pod's annotations name. See
 /// [`ConfigMapRevision::id`](crate::ConfigMapRevision::id).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    derive_more::Display,
+)]
+#[display("{_0:?}")]
 pub struct ConfigMapRevisionId(pub(crate) Digest);
-
-impl fmt::Display for ConfigMapRevisionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.0)
-    }
-}
 
 /// The identity of the Secrets that a Pod's annotations name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

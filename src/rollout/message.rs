@@ -1,7 +1,6 @@
 //! Defines the inputs and outputs of a [`Member`](crate::Member).
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -326,21 +325,32 @@ pub enum Response {
 }
 
 /// An event. Only the member whose write caused a change of the phase reports that change.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Event {
     /// This revision became the target.
+    #[display("started the rollout of revision {_0}")]
     Started(ConfigMapRevisionId),
     /// This target failed.
+    #[display("revision {_0} failed on Pod {}: {}", _1.pod, _1.reason)]
     Failed(ConfigMapRevisionId, Failure),
     /// This revision became the stable revision.
+    #[display("revision {_0} is stable")]
     Complete(ConfigMapRevisionId),
     /// This target has reached all members, but lacks [`Evidence`].
+    #[display(
+        "revision {_0} is unconfirmed, and becomes stable only after a new Pod has started with it"
+    )]
     Unconfirmed(ConfigMapRevisionId),
     /// This member holds this target back, because the rolling update with which it arrived was undone.
+    #[display("revision {_0} is {}", Wait::Undone)]
     Held(ConfigMapRevisionId),
     /// A planned restart or a Secret proceeds, because it has waited too long for a slot.
+    #[display("proceeding without a slot, because rollout-timeout has expired")]
     SlotTimeout,
     /// The program has started with an older revision, because it could not use the latest revision.
+    #[display(
+        "started with the older revision {used}, because revision {latest} did not work; fix or revert the ConfigMap"
+    )]
     Fallback {
         /// The revision that has failed, or with which the program could not start.
         latest: ConfigMapRevisionId,
@@ -348,6 +358,9 @@ pub enum Event {
         used: ConfigMapRevisionId,
     },
     /// This member loads the stored copy of this stable revision.
+    #[display(
+        "loading the stored copy of stable revision {_0}, because the latest revision has failed or is not stable yet"
+    )]
     StoredCopy(ConfigMapRevisionId),
 }
 
@@ -372,33 +385,5 @@ impl Event {
             self,
             Event::Failed(..) | Event::Held(_) | Event::SlotTimeout | Event::Fallback { .. }
         )
-    }
-}
-
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Event::Started(revision) => write!(f, "started the rollout of revision {revision}"),
-            Event::Failed(revision, Failure { pod, reason, .. }) => {
-                write!(f, "revision {revision} failed on Pod {pod}: {reason}")
-            }
-            Event::Complete(revision) => write!(f, "revision {revision} is stable"),
-            Event::Unconfirmed(revision) => write!(
-                f,
-                "revision {revision} is unconfirmed, and becomes stable only after a new Pod has started with it"
-            ),
-            Event::Held(revision) => write!(f, "revision {revision} is {}", Wait::Undone),
-            Event::SlotTimeout => {
-                f.write_str("proceeding without a slot, because rollout-timeout has expired")
-            }
-            Event::Fallback { latest, used } => write!(
-                f,
-                "started with the older revision {used}, because revision {latest} did not work; fix or revert the ConfigMap"
-            ),
-            Event::StoredCopy(revision) => write!(
-                f,
-                "loading the stored copy of stable revision {revision}, because the latest revision has failed or is not stable yet"
-            ),
-        }
     }
 }

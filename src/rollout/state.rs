@@ -1,7 +1,6 @@
 //! Defines the state that a group shares, and its JSON format.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -218,7 +217,7 @@ pub enum Slot {
 }
 
 /// The progress of a rollout.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum RolloutPhase {
     /// The target is neither stable nor failed.
     Progressing,
@@ -228,12 +227,6 @@ pub enum RolloutPhase {
     Unconfirmed,
     /// The target has failed.
     Failed,
-}
-
-impl fmt::Display for RolloutPhase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
 }
 
 /// The reason why the state annotation cannot be used.

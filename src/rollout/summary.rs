@@ -168,17 +168,8 @@ pub enum Wait {
 }
 
 /// Formats up to three Pod names.
-struct Names<'a>(&'a [String]);
-
-impl fmt::Display for Names<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (named, rest) = self.0.split_at(self.0.len().min(3));
-        f.write_str(&named.join(", "))?;
-        if !rest.is_empty() {
-            write!(f, " and {} more", rest.len())?;
-        }
-        Ok(())
-    }
+fn list(pods: &[String]) -> String {
+    kubesup_settings::truncate::list(pods.iter().cloned(), 3)
 }
 
 impl Wait {
@@ -205,7 +196,7 @@ impl fmt::Display for Wait {
             Wait::Update(Update::Progressing, pods) => write!(
                 f,
                 "the workload's rolling update, and for {} to become available",
-                Names(pods)
+                list(pods)
             ),
             Wait::Update(Update::Paused, _) => {
                 f.write_str("the workload's update, which is paused; run kubectl rollout resume")
@@ -219,26 +210,26 @@ impl fmt::Display for Wait {
                 "a decision, because the edit arrived during a rolling update that was undone; run kubesup rollout \
                  retry to apply the edit, or revert the ConfigMap",
             ),
-            Wait::Newcomers(pods) => write!(f, "{} to become healthy and join", Names(pods)),
-            Wait::Slots(pods) => write!(f, "{} to finish updating or restarting", Names(pods)),
-            Wait::Health(pods) => write!(f, "{} to become healthy and ready", Names(pods)),
+            Wait::Newcomers(pods) => write!(f, "{} to become healthy and join", list(pods)),
+            Wait::Slots(pods) => write!(f, "{} to finish updating or restarting", list(pods)),
+            Wait::Health(pods) => write!(f, "{} to become healthy and ready", list(pods)),
             Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window"),
-            Wait::Load(pods) => write!(f, "{} to load the revision", Names(pods)),
-            Wait::Inputs(pods) => write!(f, "{} to load the current endpoints, Secrets or files", Names(pods)),
+            Wait::Load(pods) => write!(f, "{} to load the revision", list(pods)),
+            Wait::Inputs(pods) => write!(f, "{} to load the current endpoints, Secrets or files", list(pods)),
             Wait::Leader => f.write_str("a leader to be promoted and to pass the stability window"),
             Wait::Secret(pods) => write!(
                 f,
                 "{} to recover from a change to a Secret or a watched file; fix that change, or run kubesup rollout \
                  promote to load it on the other Pods",
-                if pods.is_empty() { "a Pod".to_owned() } else { Names(pods).to_string() }
+                if pods.is_empty() { "a Pod".to_owned() } else { list(pods) }
             ),
-            Wait::Unavailable(pods) => write!(f, "{} to become available", Names(pods)),
+            Wait::Unavailable(pods) => write!(f, "{} to become available", list(pods)),
             Wait::Replicas { available, desired } => write!(
                 f,
                 "the workload's Pods, of which {available} of {desired} are available"
             ),
-            Wait::Claim(pods) => write!(f, "{} to start updating", Names(pods)),
-            Wait::Rollback(pods) => write!(f, "{} to roll back", Names(pods)),
+            Wait::Claim(pods) => write!(f, "{} to start updating", list(pods)),
+            Wait::Rollback(pods) => write!(f, "{} to roll back", list(pods)),
             Wait::Completion => f.write_str("the last stability window to end"),
         }
     }

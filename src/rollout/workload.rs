@@ -1,6 +1,5 @@
 //! Describes the Deployment, StatefulSet or DaemonSet that owns a group's Pods.
 
-use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -34,42 +33,32 @@ pub struct Workload {
 }
 
 /// The state of a workload's unfinished update.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Update {
     /// The controller is replacing the Pods.
+    #[display("is in progress")]
     Progressing,
     /// The Deployment is paused.
+    #[display("is paused")]
     Paused,
     /// The update strategy is `OnDelete`.
+    #[display("has the strategy OnDelete")]
     OnDelete,
     /// The StatefulSet has a partition.
+    #[display("has a partition")]
     Partition,
 }
 
-impl fmt::Display for Update {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Update::Progressing => "is in progress",
-            Update::Paused => "is paused",
-            Update::OnDelete => "has the strategy OnDelete",
-            Update::Partition => "has a partition",
-        })
-    }
-}
-
 /// The identity of a workload in the Pod's namespace.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Display,
+)]
+#[display("{kind:?} {name}")]
 pub struct WorkloadRef {
     /// The kind.
     pub kind: WorkloadKind,
     /// The name.
     pub name: String,
-}
-
-impl fmt::Display for WorkloadRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {}", self.kind, self.name)
-    }
 }
 
 /// The kind of a workload.

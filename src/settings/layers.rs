@@ -1,46 +1,39 @@
 //! Defines settings layers: unparsed values together with their origin.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::PathBuf;
 
 use crate::Key;
 use crate::private::Audience;
 
 /// Where a value came from, for messages.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, derive_more::Display)]
 pub enum Origin {
     /// The defaults from the settings table.
+    #[display("built-in defaults")]
     Defaults,
     /// Defaults from the installed Habitat package in this directory.
+    #[display("Habitat package {}", _0.display())]
     Package(PathBuf),
     /// Defaults for local mode.
+    #[display("local mode")]
     LocalMode,
     /// The settings file given with `--config`.
+    #[display("settings file {}", _0.display())]
     File(PathBuf),
     /// This Pod, as `namespace/name`.
+    #[display("Pod {_0}")]
     Pod(String),
     /// An environment variable that Habitat's supervisor also reads.
+    #[display("environment")]
     HabitatEnvironment,
     /// A `KUBESUP_` variable.
+    #[display("environment")]
     Environment,
     /// A flag.
     #[default]
+    #[display("flag")]
     Flag,
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Origin::Defaults => write!(f, "built-in defaults"),
-            Origin::Package(path) => write!(f, "Habitat package {}", path.display()),
-            Origin::LocalMode => write!(f, "local mode"),
-            Origin::File(path) => write!(f, "settings file {}", path.display()),
-            Origin::Pod(pod) => write!(f, "Pod {pod}"),
-            Origin::HabitatEnvironment | Origin::Environment => write!(f, "environment"),
-            Origin::Flag => write!(f, "flag"),
-        }
-    }
 }
 
 /// The values that one origin sets. The default is an empty layer of flags.
@@ -64,30 +57,23 @@ pub struct Value {
 }
 
 /// The part of a Pod that sets a value.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum PodField {
     /// The annotation with this name.
+    #[display("annotation {_0}")]
     Annotation(String),
     /// The label with this name.
+    #[display("label {_0}")]
     Label(&'static str),
     /// `spec.subdomain`.
+    #[display("spec.subdomain")]
     Subdomain,
     /// Another field from which kubesup derives the value, such as `metadata.name`.
+    #[display("{_0}")]
     Derived(&'static str),
     /// A flag or variable in the manifest of the container with this name.
+    #[display("container {_0}")]
     Container(String),
-}
-
-impl fmt::Display for PodField {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            PodField::Annotation(name) => write!(f, "annotation {name}"),
-            PodField::Label(name) => write!(f, "label {name}"),
-            PodField::Subdomain => write!(f, "spec.subdomain"),
-            PodField::Derived(field) => write!(f, "{field}"),
-            PodField::Container(name) => write!(f, "container {name}"),
-        }
-    }
 }
 
 impl Layer {

@@ -1,7 +1,5 @@
 //! Defines the values of the rollout settings.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 /// How the members of a group apply a ConfigMap edit.
@@ -15,12 +13,26 @@ pub enum RolloutMode {
 }
 
 /// How many members may be updating or unavailable.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    derive_more::Display,
+)]
 #[serde(rename_all = "camelCase")]
 pub enum MaxUnavailable {
     /// A number of members.
+    #[display("{_0}")]
     Count(u16),
     /// A percentage of the members.
+    #[display("{_0}%")]
     Percent(u8),
 }
 
@@ -32,15 +44,6 @@ impl MaxUnavailable {
             MaxUnavailable::Percent(percent) => members * usize::from(percent) / 100,
         };
         limit.max(1)
-    }
-}
-
-impl fmt::Display for MaxUnavailable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            MaxUnavailable::Count(count) => write!(f, "{count}"),
-            MaxUnavailable::Percent(percent) => write!(f, "{percent}%"),
-        }
     }
 }
 

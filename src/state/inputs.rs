@@ -4,7 +4,7 @@
 //! leader and the Pod itself are not inputs.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
 
 use kubesup_rollout::ConfigMapRevisionId;
 use ring::digest::{Context, SHA256};
@@ -49,7 +49,20 @@ impl Serialize for Inputs {
 /// include the UIDs of Secrets to prevent brute-force attacks on short passwords.
 ///
 /// Two different IDs look the same if the annotations use the same objects in different ways.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Debug,
+    Clone,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Default,
+    Serialize,
+    Deserialize,
+    derive_more::Display,
+)]
+#[display("{name}")]
 pub struct RevisionId {
     /// The text that users see.
     name: String,
@@ -78,12 +91,6 @@ impl RevisionId {
             Some(suffix) => format!("{config_maps}-{suffix}"),
             None => config_maps.to_string(),
         };
-    }
-}
-
-impl fmt::Display for RevisionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
     }
 }
 

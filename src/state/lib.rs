@@ -318,7 +318,8 @@ pub enum Sensitivity {
 }
 
 /// One key of a ConfigMap or Secret. Displays as `ConfigMap shop/demo-hooks, key run`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{object}, key {key}")]
 pub struct ObjectKey {
     /// The object's name in messages, such as `ConfigMap shop/demo-hooks`.
     pub object: String,
@@ -333,12 +334,6 @@ impl ObjectKey {
             object: object.into(),
             key: key.into(),
         }
-    }
-}
-
-impl fmt::Display for ObjectKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, key {}", self.object, self.key)
     }
 }
 

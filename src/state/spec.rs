@@ -21,27 +21,19 @@ pub struct WatchSpec {
 }
 
 /// Selects the objects of a watch.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Selector {
     /// Selects a single object by name.
+    #[display("metadata.name={_0}")]
     Name(String),
     /// Selects objects by label.
+    #[display("{selector}")]
     Labels {
         /// The label selector in API syntax.
         selector: String,
         /// A description for messages, such as `Service db`.
         description: String,
     },
-}
-
-/// Formats the selector for `/v1/watch`.
-impl fmt::Display for Selector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Selector::Name(name) => write!(f, "metadata.name={name}"),
-            Selector::Labels { selector, .. } => f.write_str(selector),
-        }
-    }
 }
 
 const SLICES: (&str, &str) = ("EndpointSlices", "endpointslices.discovery.k8s.io");

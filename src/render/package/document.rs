@@ -13,7 +13,6 @@ pub(crate) mod size;
 mod type_check;
 
 use std::collections::btree_map;
-use std::fmt;
 
 use kubesup_settings::private::Audience;
 use kubesup_state::file_keys::is_file;
@@ -70,18 +69,13 @@ impl Origin {
 }
 
 /// A position in a document.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("line {line}, column {column}")]
 pub struct Position {
     /// The 1-based line number.
     pub line: usize,
     /// The 1-based column, in characters.
     pub column: usize,
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}, column {}", self.line, self.column)
-    }
 }
 
 /// An error in a configuration layer.

@@ -1,13 +1,14 @@
 //! Parses Habitat package identifiers: `origin/name/version/release`.
 
-use std::fmt;
-
 /// The number of parts in a fully qualified identifier.
 const PARTS: usize = 4;
 
 /// A fully qualified package identifier.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize, derive_more::Display,
+)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[display("{origin}/{name}/{version}/{release}")]
 pub struct Ident {
     /// The publisher of the package.
     pub origin: String,
@@ -40,18 +41,6 @@ impl Ident {
                 "invalid package identifier {text:?}: expected {PARTS} parts, origin/name/version/release"
             )),
         }
-    }
-}
-
-impl fmt::Display for Ident {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ident {
-            origin,
-            name,
-            version,
-            release,
-        } = self;
-        write!(f, "{origin}/{name}/{version}/{release}")
     }
 }
 
