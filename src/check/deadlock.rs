@@ -1,8 +1,10 @@
 //! Finds Pods in which kubesup and Kubernetes wait for each other.
 
+use std::path::Path;
+
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Container, Probe};
-use kubesup_settings::{Key, Listen};
+use k8s_openapi::api::core::v1::Probe;
+use kubesup_settings::Key;
 use kubesup_state::{Replicas, pod};
 
 use crate::finding::Finding;
@@ -12,48 +14,55 @@ use crate::target::Target;
 /// The paths that return 503 at least until the cluster state has synced.
 const BLOCKING_PATHS: [&str; 3] = ["/services", "/census", "/readyz"];
 
+/// The paths that kubesup provides for probes.
+const PROBE_PATHS: [&str; 2] = ["/readyz", "/livez"];
+
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = probes(target);
     findings.extend(min_members(target));
     findings
 }
 
-/// Reports probes with which the kubelet kills the container while kubesup waits.
+/// Reports probes with which the kubelet kills the container while kubesup waits, and probes on the wrong port.
 fn probes(target: &Target<'_>) -> Vec<Finding> {
     let (Some(container), Some(listen)) = (target.subject.manifest(), target.settings.listen_http)
     else {
         return Vec::new();
     };
-    let mut probes = vec![("livenessProbe", &container.liveness_probe)];
     // The startup probe of a sidecar delays the other containers until the program is ready.
-    if container.restart_policy.as_deref() != Some("Always") {
-        probes.push(("startupProbe", &container.startup_probe));
-    }
-    let finding = |(field, probe): (&str, &Option<Probe>)| {
-        let path = blocking_path(probe.as_ref()?, container, listen)?;
-        let text = format!(
-            "{field} on {path}: this path fails while kubesup waits for the group, the configuration or the program, \
-             so the kubelet kills the container"
-        );
-        Some(
+    let is_sidecar = container.restart_policy.as_deref() == Some("Always");
+    let probes = [
+        ("livenessProbe", &container.liveness_probe, true),
+        ("startupProbe", &container.startup_probe, !is_sidecar),
+        ("readinessProbe", &container.readiness_probe, false),
+    ];
+    // Some programs, such as etcd, have these paths too.
+    let check = target.settings.raw_values.get(&Key::HealthCheck);
+    let has_own_paths = check.is_some_and(|it| PROBE_PATHS.iter().any(|path| it.contains(path)));
+    let finding = |(field, probe, must_not_wait): (&str, &Option<Probe>, bool)| {
+        let probe = probe.as_ref()?;
+        let path = probe.http_get.as_ref()?.path.as_ref()?.split('?').next()?;
+        let (port, own_port) = (pod::probes::port(probe, container)?, listen.port());
+        let is_blocking = BLOCKING_PATHS
+            .iter()
+            .any(|it| Path::new(path).starts_with(it));
+        let finding = if port == own_port && must_not_wait && is_blocking {
+            let text = format!(
+                "{field} on {path}: this path fails while kubesup waits for the group, the configuration or the \
+                 program, so the kubelet kills the container"
+            );
             Finding::new(Rule::ProbeDeadlock, text)
-                .with_key(target.subject.container_field(field))
-                .with_suggestion(&["use the path /livez, or probe the program's own port"]),
-        )
+                .with_suggestion(&["use the path /livez, or probe the program's own port"])
+        } else if port != own_port && PROBE_PATHS.contains(&path) && !has_own_paths {
+            let text = format!("{field} on {path} uses port {port}, but kubesup's is {own_port}");
+            let fix = "change the port, or, if the program has this path too, use it in kubesup.dev/health-check";
+            Finding::new(Rule::ProbePort, text).with_suggestion(&[fix])
+        } else {
+            return None;
+        };
+        Some(finding.with_key(target.subject.container_field(field)))
     };
     probes.into_iter().filter_map(finding).collect()
-}
-
-/// Returns the path if the probe requests one of kubesup's [`BLOCKING_PATHS`].
-fn blocking_path<'a>(probe: &'a Probe, container: &Container, listen: Listen) -> Option<&'a str> {
-    let request = probe.http_get.as_ref()?;
-    let port = pod::probes::port(probe, container)?;
-    let path = request.path.as_deref()?.split('?').next()?;
-    let is_blocking = BLOCKING_PATHS.iter().any(|blocking| {
-        let rest = path.strip_prefix(blocking);
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    });
-    (port == listen.port() && is_blocking).then_some(path)
 }
 
 /// Checks that the group can reach `min-members`.

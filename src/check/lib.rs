@@ -32,7 +32,7 @@ pub use finding::Finding;
 pub use manifests::Manifests;
 pub use report::{CheckedContainer, Format, Report};
 pub use rule::{Rule, Severity};
-pub use secrets::with_external_secrets;
+pub use secrets::{ExternalSecrets, with_external_secrets};
 pub use settings::{CheckInput, EffectiveSetting, ResolvedPod, resolve_pod};
 pub use startup::{configuration_errors, directory_errors, directory_warnings};
 pub use subject::{Subject, subjects};

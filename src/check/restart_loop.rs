@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kubesup_render::renderer::RenderedConfig;
-use kubesup_settings::Hook;
+use kubesup_render::restarts;
 use kubesup_state::{ClusterState, DEFAULT_PORT};
 
 use crate::finding::Finding;
@@ -19,11 +19,9 @@ pub(crate) fn finding(
     target.subject.manifest()?.readiness_probe.as_ref()?;
     let ready = render(&with_readiness(target, true)?)?;
     let unready = render(&with_readiness(target, false)?)?;
-    let start_hooks = [Hook::Init, Hook::Run, Hook::PostRun].map(Hook::path);
     let (path, _) = ready.files.iter().find(|&(path, text)| {
-        let restarts = start_hooks.contains(&path.as_str())
-            || (path.starts_with("config/") && target.restarts_for_config(&ready.package));
-        restarts && unready.files.get(path) != Some(text)
+        restarts::for_file(path, &ready.package, target.settings)
+            && unready.files.get(path) != Some(text)
     })?;
     let text = format!(
         "{path} depends on this Pod's readiness, so each restart of the program causes another"

@@ -1,5 +1,6 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
+use kubesup_render::restarts;
 use kubesup_settings::{
     HealthCheck, Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode, Settings, Topology,
 };
@@ -30,7 +31,7 @@ fn single_replica(target: &Target<'_>) -> Option<Finding> {
         return None;
     }
     let settings = target.settings;
-    let restarts = target.restarts_for_config(&target.package()?);
+    let restarts = restarts::for_config(&target.package()?, settings);
     let (key, _) = [
         (Key::Config, restarts && !settings.config.is_empty()),
         (Key::Templates, restarts && !settings.templates.is_empty()),

@@ -87,6 +87,8 @@ rules! {
     LeaderHealthCheck "leader-health-check" Warning "A leader has no health check, or one that only tests a port, so it keeps the Lease if its program hangs";
     LeaderCheckSetting "leader-check-setting" Warning "A leader has the `check` setting, which cannot test the leader's files on a follower";
     // The Pod never starts.
+    NotInstalled "not-installed" Error "No init container provides the kubesup executable";
+    ProbePort "probe-port" Warning "A probe requests /readyz or /livez outside kubesup's port, and health-check uses neither path";
     ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";
 }

@@ -1,4 +1,4 @@
-//! Lets the check continue without the required Secrets that another tool creates, such as external-secrets.
+//! Lets a command continue without the required Secrets that another tool creates, such as external-secrets.
 
 use std::collections::BTreeSet;
 
@@ -27,18 +27,16 @@ pub fn with_external_secrets(objects: &Objects, settings: &Settings) -> Objects 
 
 /// The required Secrets that are not in the manifests.
 #[derive(Debug, Default)]
-pub(crate) struct ExternalSecrets {
-    names: BTreeSet<String>,
+pub struct ExternalSecrets {
+    /// The names of the Secrets.
+    pub names: BTreeSet<String>,
     /// The values that these Secrets may supply.
-    pub(crate) values: UnknownValues,
+    pub values: UnknownValues,
 }
 
 impl ExternalSecrets {
-    pub(crate) fn of(
-        objects: &Objects,
-        settings: &Settings,
-        keys: &[MissingKey],
-    ) -> ExternalSecrets {
+    /// Finds the external Secrets among those that the settings and the missing keys name.
+    pub fn of(objects: &Objects, settings: &Settings, keys: &[MissingKey]) -> ExternalSecrets {
         let mut external = ExternalSecrets::default();
         for (setting, kind, object) in References::of(settings).iter() {
             // The Pod must work without an optional Secret.

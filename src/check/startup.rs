@@ -158,22 +158,17 @@ fn render(
     base: &Package,
     unknown: UnknownValues,
 ) -> Vec<Finding> {
-    let mut settings = target.settings.clone();
-    if unknown.files {
-        settings
-            .links
-            .retain(|link| link.target.split('/').next() != Some("files"));
-    }
+    let settings = target.settings;
     let mut renderer = Renderer::allowing(unknown);
     let result = match target.completeness {
         Completeness::Complete => renderer
-            .make_for(Roles::All, state, base, &settings, target.paths)
+            .make_for(Roles::All, state, base, settings, target.paths)
             .map(|config| {
                 let mut findings = rendered(target, state, &config, unknown);
                 // An empty bind skips the body of each loop over its members.
                 if let Some(state) = with_sample_members(state) {
                     let result =
-                        renderer.make_for(Roles::All, &state, base, &settings, target.paths);
+                        renderer.make_for(Roles::All, &state, base, settings, target.paths);
                     let mut sampled = match result {
                         Ok(config) => rendered(target, &state, &config, unknown),
                         Err(errors) => configuration_errors(&errors),
@@ -186,7 +181,7 @@ fn render(
                     );
                 }
                 findings.extend(restart_loop::finding(target, |state| {
-                    renderer.make(state, base, &settings, target.paths).ok()
+                    renderer.make(state, base, settings, target.paths).ok()
                 }));
                 findings
             }),

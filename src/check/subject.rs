@@ -181,7 +181,7 @@ fn own_annotations(pod: &Pod) -> impl Iterator<Item = (&String, &String)> {
     annotations.filter(|(name, _)| name.contains(ANNOTATION_PREFIX))
 }
 
-fn installs_kubesup(pod: &Pod) -> bool {
+pub(crate) fn installs_kubesup(pod: &Pod) -> bool {
     containers(pod).any(|container| {
         Entrypoint::from_container(container, false).subcommand() == Some("install")
     })

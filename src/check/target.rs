@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::Service;
 use kubesup_manifests::{MissingKey, Objects};
 use kubesup_render::package::{Package, overlay};
 use kubesup_settings::paths::Paths;
-use kubesup_settings::{Hook, Layer, Layers, Reconfigure, Settings};
+use kubesup_settings::{Layer, Layers, Settings};
 use kubesup_state::ObservedState;
 
 use crate::subject::Subject;
@@ -67,15 +67,6 @@ impl Target<'_> {
         })
     }
 
-    /// Returns whether a change to the rendered configuration restarts the program.
-    pub(crate) fn restarts_for_config(&self, package: &Package) -> bool {
-        match self.settings.reconfigure {
-            Some(Reconfigure::Restart) => true,
-            Some(_) => false,
-            None => !package.config.is_empty() && !package.hooks.contains_key(&Hook::Reconfigure),
-        }
-    }
-
     /// Returns whether the container runs to completion.
     pub(crate) fn is_task(&self) -> bool {
         self.settings.once
@@ -88,13 +79,8 @@ impl Target<'_> {
 
     /// Returns whether the kubelet's readiness probe tests the program instead of kubesup's port.
     pub(crate) fn readiness_tests_program(&self) -> bool {
-        let container = self.subject.manifest();
-        let probe = container.and_then(|it| {
-            Some(kubesup_state::pod::probes::ProbeTiming::of(
-                it.readiness_probe.as_ref()?,
-                it,
-            ))
-        });
+        let pod = self.observed.pod.as_ref();
+        let probe = pod.and_then(|pod| pod.container.probes.readiness);
         probe.is_some_and(|probe| probe.tests_program(self.settings.listen_http))
     }
 }

@@ -1,14 +1,16 @@
 //! Finds volume mounts that silently disable a feature: the reload of a file, the cache or the API server's token.
+//! Also finds a missing kubesup executable.
 
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
 use kubesup_settings::{Key, ObjectKind, RolloutMode};
 
+use crate::entrypoint::Entrypoint;
 use crate::finding::Finding;
 use crate::rbac;
 use crate::rule::Rule;
-use crate::subject::Subject;
+use crate::subject::{Subject, installs_kubesup};
 use crate::target::Target;
 
 /// The standard mount path of the service account token.
@@ -17,8 +19,34 @@ const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = also_mounted(target);
     findings.extend(cache(target));
+    findings.extend(not_installed(target.subject));
     findings.extend(missing_token(target.subject, &target.objects.accounts));
     findings
+}
+
+/// Reports an executable that is neither in the image nor in a volume that another container fills.
+fn not_installed(subject: &Subject) -> Option<Finding> {
+    let Entrypoint::Kubesup(words) = subject.entrypoint() else {
+        return None;
+    };
+    let (path, own) = (words.first()?, subject.manifest()?);
+    let spec = subject.pod.spec.as_ref()?;
+    let mounts = own.volume_mounts.iter().flatten();
+    let mounts = mounts.filter(|it| Path::new(path).starts_with(&it.mount_path));
+    let is_missing = if let Some(mount) = mounts.max_by_key(|it| it.mount_path.len()) {
+        let mut volumes = spec.volumes.iter().flatten();
+        let earlier = spec.init_containers.iter().flatten();
+        let earlier = earlier.take_while(|it| it.name != own.name);
+        let mut filled = earlier.flat_map(|it| it.volume_mounts.iter().flatten());
+        volumes.any(|it| it.name == mount.name && it.empty_dir.is_some())
+            && !filled.any(|it| it.name == mount.name)
+    } else {
+        path == "/kubesup/kubesup" && installs_kubesup(&subject.pod)
+    };
+    let text = format!("the container cannot start, because no init container provides {path}");
+    let fix = "run kubesup install /kubesup in an init container, and mount one emptyDir there in both containers";
+    let finding = Finding::new(Rule::NotInstalled, text).with_suggestion(&[fix]);
+    is_missing.then(|| finding.with_key(subject.container_field("command")))
 }
 
 /// Checks that a cache directory that the user chose survives a container restart.

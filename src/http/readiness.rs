@@ -73,6 +73,10 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
             format!("this Pod is not the leader, but still has the label {ROLE_LABEL}=leader");
         checks.push(required("role", vec![reason]));
     }
+    if let Some(wait) = snapshot.restart_wait {
+        let reason = format!("{wait}, so the program has its previous values and endpoints");
+        checks.push(informational("restart", vec![reason]));
+    }
     if let Some(error) = &snapshot.suitability_error {
         let reason = format!("the suitability hook failed, using 0: {error}");
         checks.push(informational("suitability", vec![reason]));

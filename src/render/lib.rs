@@ -6,6 +6,7 @@
 pub mod error;
 pub mod package;
 pub mod renderer;
+pub mod restarts;
 pub mod roles;
 pub mod template;
 

@@ -16,6 +16,7 @@ use crate::package::values::Values;
 use crate::package::{
     Environment, Hook, Package, environment, layers, links, overlay, service_files,
 };
+use crate::restarts;
 use crate::roles::{self, Role, Roles};
 use crate::template::context::missing_port::{self, MissingPort};
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue, UnknownValues};
@@ -150,7 +151,7 @@ impl Renderer {
                 )],
             ));
         }
-        let limits = self.limits.clone();
+        let (limits, unknown) = (self.limits.clone(), self.unknown);
         let (layers, environment, parsed) = self.load(state, package, settings)?;
         let package = Arc::clone(&parsed.package);
         let input = context::Input {
@@ -180,13 +181,14 @@ impl Renderer {
             Roles::All => parsed.validate_roles(&input, &secret_paths, &limits)?,
             Roles::Current => Vec::new(),
         };
-        let (files, mut references) = parsed.render(&input, &secret_paths, &limits)?;
-        for reference in in_roles {
-            if !references.contains(&reference) {
-                references.push(reference);
-            }
+        let mut rendered = parsed.render(&input, &secret_paths, &limits)?;
+        for other in in_roles {
+            rendered.merge(other);
         }
-        let dangling_links = links::check(&settings.links, &files, &state.inputs.files);
+        let (files, references) = (Arc::new(rendered.files), rendered.absent);
+        let mut known_links = settings.links.clone();
+        known_links.retain(|link| !unknown.files || link.target.split('/').next() != Some("files"));
+        let dangling_links = links::check(&known_links, &files, &state.inputs.files);
         if !dangling_links.is_empty() {
             return Err(ConfigErrors::of(Kind::Link, dangling_links));
         }
@@ -203,15 +205,8 @@ impl Renderer {
         warnings.extend(unused.into_iter().map(RenderWarning::UnusedKey));
         let overrides = layers.overrides(&package);
         warnings.extend(overrides.warnings());
-        for (bind, key) in parsed.templates.named_exports() {
-            if key == DEFAULT_PORT
-                && let Some(group) = state.binds.get(bind)
-                && let Some(port) = Exports::of(group).port_by_order().cloned()
-            {
-                let bind = bind.clone();
-                warnings.push(RenderWarning::PortByOrder { bind, port });
-            }
-        }
+        warnings.extend(parsed.bind_warnings(state, settings));
+        warnings.extend(rendered.shadowed.into_iter().map(RenderWarning::Shadowed));
         let mut blank_ports = parsed.missing_exports(state);
         blank_ports.retain(|port| references.iter().any(|it| it.path.ends_with(&port.name)));
         let undefined = self.locate(&package, references);
@@ -310,7 +305,8 @@ impl Renderer {
                 cfg: &config.cfg,
                 paths: &paths.staged(),
             };
-            let (files, _) = parsed.render(&input, &config.secret_paths, &self.limits)?;
+            let rendered = parsed.render(&input, &config.secret_paths, &self.limits)?;
+            let files = Arc::new(rendered.files);
             let is_leader = state.election.is_self_leader();
             config.staged.push(StagedFiles { files, is_leader });
         }
@@ -402,23 +398,46 @@ impl Renderer {
 }
 
 impl Parsed {
-    /// Renders the templates in every role of a leader election, and returns their undefined values.
+    /// Renders the templates in every role of a leader election, and returns the results without their files.
     fn validate_roles(
         &self,
         input: &context::Input<'_>,
         secret_paths: &SecretPaths,
         limits: &Limits,
-    ) -> Result<Vec<UndefinedRef>, ConfigErrors> {
+    ) -> Result<Vec<Rendered>, ConfigErrors> {
         let reach = self.templates.reach();
         if input.settings.topology != Topology::Leader || !(reach.svc || reach.kube) {
             return Ok(Vec::new());
         }
-        let references = roles::render_each(input.state, input.package, |state| {
+        roles::render_each(input.state, input.package, |state| {
             let input = context::Input { state, ..*input };
-            let (_, references) = self.render(&input, secret_paths, limits)?;
-            Ok(references)
-        })?;
-        Ok(references.concat())
+            let mut rendered = self.render(&input, secret_paths, limits)?;
+            rendered.files.clear();
+            Ok(rendered)
+        })
+    }
+
+    /// Returns a warning for each use of a bind that a change to its Service can break.
+    fn bind_warnings(&self, state: &ClusterState, settings: &Settings) -> Vec<RenderWarning> {
+        let mut warnings = Vec::new();
+        for (bind, key) in self.templates.named_exports() {
+            if key == DEFAULT_PORT
+                && let Some(group) = state.binds.get(bind)
+                && let Some(port) = Exports::of(group).port_by_order().cloned()
+            {
+                let bind = bind.clone();
+                warnings.push(RenderWarning::PortByOrder { bind, port });
+            }
+        }
+        for ((file, bind), used) in self.templates.bind_uses() {
+            if restarts::for_file(file, &self.package, settings)
+                && restarts::follows_pods(bind, *used, state, settings)
+            {
+                let (bind, file) = (bind.clone(), file.clone());
+                warnings.push(RenderWarning::RestartingBind { bind, file });
+            }
+        }
+        warnings
     }
 
     /// Returns the keys that a template names, although a member of their bind lacks them.
@@ -433,7 +452,7 @@ impl Parsed {
         input: &context::Input<'_>,
         secret_paths: &SecretPaths,
         limits: &Limits,
-    ) -> Result<(Arc<Files>, Vec<UndefinedRef>), ConfigErrors> {
+    ) -> Result<Rendered, ConfigErrors> {
         let build = || context::build(input, self.templates.reach());
         let render = |tree| self.templates.render(tree, secret_paths, limits);
         let rendered = render(build());
@@ -459,9 +478,8 @@ impl Parsed {
             errors.append(ConfigErrors::of(Kind::Service, ports));
             errors
         })?;
-        rendered.files.extend(install.files);
-        rendered.absent.extend(install.absent);
-        Ok((Arc::new(rendered.files), rendered.absent))
+        rendered.merge(install);
+        Ok(rendered)
     }
 }
 

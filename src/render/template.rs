@@ -8,6 +8,7 @@ pub mod error;
 mod helpers;
 pub mod limits;
 pub mod mock;
+pub mod shadowed;
 pub mod undefined;
 
 mod checkpoints;
@@ -20,6 +21,7 @@ pub mod test_support;
 
 use std::collections::BTreeMap;
 
+pub(crate) use dependencies::BindUse;
 pub use dependencies::{Bound, NamedFields, Reach};
 use engine::Registry;
 pub use engine::Strictness;
@@ -30,6 +32,7 @@ use kubesup_settings::Bind;
 use limits::Guard;
 pub use limits::Limits;
 use serde_json::Value;
+use shadowed::RootArgument;
 use undefined::{UndefinedRef, UndefinedRefs, UnknownValues};
 
 use crate::package::problems::MAX_PROBLEMS;
@@ -44,6 +47,7 @@ use crate::package::{Hook, Package, Source};
 pub struct Templates {
     registries: Vec<Registry>,
     reads: dependencies::Reads,
+    root_arguments: Vec<RootArgument>,
     /// The unknown values that the templates can read.
     unknown: UnknownValues,
     /// Uses of syntax that worked differently in Habitat 1.
@@ -57,6 +61,19 @@ pub struct Rendered {
     pub files: BTreeMap<String, String>,
     /// The undefined values that templates tried to print.
     pub absent: Vec<UndefinedRef>,
+    /// The helper arguments that a block hid.
+    pub shadowed: Vec<RootArgument>,
+}
+
+impl Rendered {
+    /// Adds the files of another render, and the references that only it has.
+    pub(crate) fn merge(&mut self, mut other: Rendered) {
+        other.absent.retain(|it| !self.absent.contains(it));
+        other.shadowed.retain(|it| !self.shadowed.contains(it));
+        self.files.extend(other.files);
+        self.absent.extend(other.absent);
+        self.shadowed.extend(other.shadowed);
+    }
 }
 
 /// Parses all templates, or returns all errors.
@@ -160,6 +177,7 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
     if errors.is_empty() {
         Ok(Templates {
             reads: dependencies::analyze(registries.iter().flat_map(Registry::templates)),
+            root_arguments: Vec::new(),
             unknown: UnknownValues::default(),
             registries,
             old_syntax,
@@ -171,8 +189,9 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
 
 impl Templates {
     fn with_checkpoints(mut self) -> Templates {
+        let arguments = &mut self.root_arguments;
         for registry in &mut self.registries {
-            registry.rewrite(checkpoints::insert);
+            registry.rewrite(|body, origin| checkpoints::insert(body, origin, 1, arguments));
         }
         self
     }
@@ -181,7 +200,7 @@ impl Templates {
     pub(crate) fn with_binds(mut self, binds: &[Bind]) -> Templates {
         if self.reads.reach.bind != Bound::Nothing {
             for registry in &mut self.registries {
-                registry.rewrite(|template| absent_binds::allow(template, binds));
+                registry.rewrite(|template, _| absent_binds::allow(template, binds));
             }
         }
         self
@@ -216,6 +235,7 @@ impl Templates {
             guard: &Guard::new(limits),
             secret_paths,
             undefined_refs: &UndefinedRefs::new(self.unknown),
+            root_arguments: &self.root_arguments,
         };
         let context = Context::from(context);
         let mut rendered = Rendered::default();
@@ -227,6 +247,7 @@ impl Templates {
             }
         }
         if errors.is_empty() {
+            rendered.shadowed = scope.undefined_refs.take_shadowed();
             Ok(rendered)
         } else {
             Err(error::with_causes(&self.old_syntax, errors))
@@ -251,6 +272,11 @@ impl Templates {
     /// Returns each bind with each key of its members' `cfg` that a template names.
     pub(crate) fn named_exports(&self) -> impl Iterator<Item = &(String, String)> {
         self.reads.exports.iter()
+    }
+
+    /// Returns how each rendered file uses each bind, by the file's path and the bind's name.
+    pub(crate) fn bind_uses(&self) -> &BTreeMap<(String, String), BindUse> {
+        &self.reads.bind_uses
     }
 
     /// Returns the uses of syntax that worked differently in Habitat 1.

@@ -3,6 +3,7 @@
 use crate::package::layers::{OverriddenKey, UnusedKey};
 use crate::package::location::{Located, Location};
 use crate::template::TemplateError;
+use crate::template::shadowed::RootArgument;
 use crate::template::undefined::UndefinedValue;
 
 /// A likely mistake that does not prevent rendering. Displays as one line.
@@ -14,6 +15,20 @@ pub enum RenderWarning {
     /// A template prints an undefined value.
     #[error("{0}")]
     Undefined(UndefinedValue),
+    /// A block hides the value of a condition or another helper argument.
+    #[error("{0}")]
+    Shadowed(RootArgument),
+    /// A file depends on the Pods of a bound Service, and the program cannot reload it.
+    #[error(
+        "bind {bind}: {file} names the Service's Pods, so an endpoint change needs a restart, which can wait for minutes \
+         while requests fail; append :address to the bind, or reload a file in config/ with kubesup.dev/reconfigure"
+    )]
+    RestartingBind {
+        /// The bind's name.
+        bind: String,
+        /// The rendered file, such as `config/app.conf`.
+        file: String,
+    },
     /// A key has no default, and no template reads it.
     #[error("{0}")]
     UnusedKey(UnusedKey),
@@ -44,10 +59,12 @@ impl Located for RenderWarning {
         match self {
             RenderWarning::OldSyntax(error) => error.location(),
             RenderWarning::Undefined(value) => Some(&value.origin),
+            RenderWarning::Shadowed(argument) => Some(&argument.origin),
             RenderWarning::UnusedKey(key) => Some(&key.origin),
             RenderWarning::OverriddenKey(key) => Some(&key.origin),
             RenderWarning::PortByOrder { .. }
             | RenderWarning::ShadowedVariables(_)
+            | RenderWarning::RestartingBind { .. }
             | RenderWarning::IgnoredCommand => None,
         }
     }
@@ -56,11 +73,8 @@ impl Located for RenderWarning {
         match self {
             RenderWarning::OldSyntax(error) => error.line(),
             RenderWarning::Undefined(value) => value.line,
-            RenderWarning::UnusedKey(_)
-            | RenderWarning::OverriddenKey(_)
-            | RenderWarning::PortByOrder { .. }
-            | RenderWarning::ShadowedVariables(_)
-            | RenderWarning::IgnoredCommand => None,
+            RenderWarning::Shadowed(argument) => Some(argument.line),
+            _ => None,
         }
     }
 }

@@ -218,6 +218,8 @@ pub(super) struct RestartGate {
     previous_waves: Option<Waves>,
     /// The group, cached with its inputs because its cost depends on the number of members.
     group: Option<(Arc<ClusterState>, Option<Leader>, WavePosition)>,
+    /// Why the restart cannot begin now.
+    wait: Option<&'static str>,
     /// The last wait that was logged.
     logged: Option<&'static str>,
     due: Option<Duration>,
@@ -226,6 +228,11 @@ pub(super) struct RestartGate {
 impl RestartGate {
     pub(super) fn next_deadline(&self) -> Option<Duration> {
         self.due
+    }
+
+    /// Returns why a planned restart is waiting for other members.
+    pub(super) fn wait(&self) -> Option<&'static str> {
+        self.wait
     }
 
     pub(super) fn wants_slot(&self) -> bool {
@@ -239,6 +246,7 @@ impl RestartGate {
 
     /// Returns the next step of the restart that the program or a blocked edit needs.
     pub(super) fn advance(&mut self, situation: &mut Situation<'_>) -> GateAction {
+        self.wait = None;
         self.due = self.follow_previous_waves(situation);
         // The waves remain valid while a leader steps down.
         if situation.leadership.is_demoting() {
@@ -356,6 +364,7 @@ impl RestartGate {
         {
             const WAITING: &str = "restart is waiting for a rollout slot";
             self.wants_slot = true;
+            self.wait = (!has_slot).then_some(WAITING);
             if !has_slot && self.logged.replace(WAITING) != Some(WAITING) {
                 situation
                     .outputs
@@ -418,6 +427,7 @@ impl RestartGate {
         };
         if let WaveDecision::Wait(until) = decision {
             self.due = Some(until);
+            self.wait = Some(text);
         }
         if self.logged.replace(text) != Some(text) {
             let line = line(text).with("wave", group.wave.saturating_add(1));

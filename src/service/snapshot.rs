@@ -53,6 +53,8 @@ pub struct Snapshot {
     pub waiting_for_binds: bool,
     /// Why `min-members` is delaying startup.
     pub missing_members: Option<String>,
+    /// Why a planned restart is waiting for other members.
+    pub restart_wait: Option<&'static str>,
     /// Whether the `check` hook is validating an update.
     pub checking: bool,
     /// Why the `check` hook prevents the first start, although the files are on disk, one line each.
@@ -139,6 +141,7 @@ impl Snapshot {
             && self.revisions == other.revisions
             && self.waiting_for_binds == other.waiting_for_binds
             && self.missing_members == other.missing_members
+            && self.restart_wait == other.restart_wait
             && self.checking == other.checking
             && self.first_check_errors == other.first_check_errors
             && self.pending == other.pending
@@ -237,9 +240,10 @@ pub struct CurrentConfig {
 impl CurrentConfig {
     /// Returns one line for each key that has no effect. The lines contain no values.
     pub(crate) fn ignored_keys(&self) -> Vec<String> {
-        use RenderWarning::{OverriddenKey, UnusedKey};
+        use RenderWarning::{OverriddenKey, Shadowed, UnusedKey};
         let warnings = self.warnings.iter();
-        let keys = warnings.filter(|warning| matches!(warning, UnusedKey(_) | OverriddenKey(_)));
+        let keys =
+            warnings.filter(|it| matches!(it, UnusedKey(_) | OverriddenKey(_) | Shadowed(_)));
         keys.map(RenderWarning::to_string).collect()
     }
 

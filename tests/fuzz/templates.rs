@@ -3,6 +3,7 @@
 
 use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Package, Source};
+use kubesup_render::template::error::ErrorKind;
 use kubesup_render::template::test_support::plain;
 use kubesup_render::template::{Limits, Rendered, Strictness, TemplateError, compile};
 use kubesup_settings::Hook;
@@ -83,7 +84,7 @@ fn render(package: &Package, strictness: Strictness) -> Result<Rendered, Vec<Tem
     if let Err(errors) = &rendered {
         assert!(!errors.is_empty());
         for error in errors {
-            assert!(!matches!(error, TemplateError::Panic { .. }), "{error}");
+            assert_ne!(error.kind, ErrorKind::Panic, "{error}");
         }
     }
     rendered

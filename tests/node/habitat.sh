@@ -7,11 +7,16 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 interval=0.3
 
-deploy() { # PACKAGE
-  local manifest=$work/$1.yaml
+deploy() { # PACKAGE [THE_ONLY_WARNING]
+  local manifest=$work/$1.yaml report
   suite=$1 namespace=habitat-$1
   sed "s/KUBESUP_TAG/$NODE_KUBESUP_TAG/" "$here/habitat/$1.yaml" >"$manifest"
-  "$NODE_KUBESUP" check -f "$manifest" --quiet --strict --package "$here/habitat/$1" || fail "the check failed"
+  report=$("$NODE_KUBESUP" check -f "$manifest" --quiet --package "$here/habitat/$1") || fail "the check failed: $report"
+  if [ $# = 2 ]; then
+    [[ $report == *"$2"*"0 errors, 1 warning" ]] || fail "expected one warning with \"$2\": $report"
+  else
+    [ -z "$report" ] || fail "the check warned: $report"
+  fi
   k create namespace "$namespace" >/dev/null
   "$NODE_KUBESUP" rbac -f "$manifest" -n "$namespace" | k apply -f - >/dev/null
   k apply -f "$manifest" >/dev/null
@@ -42,7 +47,8 @@ proxies_serve() { # EDITION BACKEND...
 }
 
 test_proxy() {
-  deploy proxy
+  # Like many Habitat packages, this one restarts for each change of its bind.
+  deploy proxy "append :address"
   await_ready deployment/proxy
   await "the proxies use the backend" 30 'proxies_serve first web-0'
   k scale statefulset/web --replicas=2 >/dev/null

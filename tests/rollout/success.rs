@@ -372,6 +372,44 @@ fn edit_is_retried_after_invalid_bind_recovers() {
     group.expect_journal(0, &["old", "new", "old", "new"]);
 }
 
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn status_reports_restart_that_waits_for_missing_pod() {
+    let mut group = Group::without_role();
+    group.annotations["kubesup.dev/bind"] = json!("db:db");
+    group.remove_hook("reconfigure");
+    group.grant(ALL_VERBS);
+    let service = json!({"metadata": {"name": "db"}, "spec": {"ports": [{"port": 1}]}});
+    group.namespace.put::<Service>(service);
+    let template = "{{#with bind.db.first}}{{sys.ip}} {{default 1 cfg.greeting}}{{/with}}";
+    group.package.write("config/bind", template);
+    group.start(3);
+    group.remove(2);
+    let has_two =
+        |group: &Group| [0, 1].map(|it| group.status(it)["rollout"]["members"][2].is_null());
+    group.until("the members observe the deletion", has_two, |it| {
+        *it == [true; 2]
+    });
+
+    group.put_bound_endpoint(true);
+    let status = |group: &Group| group.kubesup(0).run_subcommand(&["status"]).stdout;
+    let waits = |text: &String| text.contains("restart: restart is waiting for a rollout slot");
+    group.until("the status reports the wait", status, waits);
+    group.assert_no_loads();
+    assert_eq!(group.kubesup(0).get("/readyz").0, 200);
+    let text = status(&group);
+    assert!(
+        waits(&text) && text.contains("write @root.cfg.greeting"),
+        "{text}"
+    );
+    group.expect_log(0, "append :address to the bind");
+
+    group.deploy(2);
+    group.finish_update();
+    group.expect_journal(0, &["old", "old"]);
+    group.until("the wait has ended", status, |text| !waits(text));
+}
+
 /// Returns a group with the empty bind `db`, whose members are in a stability window of the edit `new`.
 fn group_with_loaded_edit(members: u8, check: &str) -> Group {
     let mut group = Group::without_role();

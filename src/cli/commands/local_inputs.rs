@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use kubesup_check::{ExternalSecrets, with_external_secrets};
 use kubesup_manifests::Objects;
 use kubesup_render::package::Package;
 use kubesup_render::package::problems::Problems;
+use kubesup_render::template::undefined::UnknownValues;
 use kubesup_settings::{Settings, resolve};
 use kubesup_state::{ClusterState, ObservedState, PodIdentity, Store, WatchKey};
 
 use super::container;
 use crate::error::usage;
-use crate::inputs::{
-    self, PackageSource, layers, load_options, local_environment, local_identity, package_directory,
-};
+use crate::inputs::{self, PackageSource, layers, load_options, local_identity, package_directory};
 use crate::{ProcessEnv, StartError};
 
 /// The inputs of the first render.
@@ -23,6 +23,8 @@ pub(super) struct LocalInputs {
     /// The package with its local layers, before ConfigMap overlays.
     pub(super) base: Arc<Package>,
     pub(super) settings: Arc<Settings>,
+    /// The values that Secrets outside the manifests may supply.
+    pub(super) unknown: UnknownValues,
     pub(super) warnings: Vec<String>,
 }
 
@@ -47,7 +49,9 @@ pub(super) fn gather(
             StartError::Usage(lines)
         }
     })?;
-    let environment = local_environment(&process_env.environment, &objects, &identity)?;
+    let mut environment = objects.environment(&identity);
+    environment.extend(process_env.environment.clone());
+    let keys = objects.missing_keys(&identity, &environment);
     // Omit the local mode defaults, so that the output matches a cluster and does not depend on the user.
     let layers = layers(arguments, process_env, None, &environment)?;
     let settings = resolve(&layers, None).map_err(usage)?;
@@ -82,9 +86,21 @@ pub(super) fn gather(
         pod_name: String::new(),
         ..identity
     };
-    let observed = observe(Store::new(identity, layers), objects.clone());
+    let store = || Store::new(identity.clone(), layers.clone());
+    // The Pod's annotations name its Secrets.
+    let of_pod = observe(store(), objects.clone()).settings;
+    let settings = of_pod.unwrap_or_else(|| Arc::new(settings));
+    let external = ExternalSecrets::of(&objects, &settings, &keys);
+    if let Some(key) = keys.iter().find(|it| !external.names.contains(&it.secret)) {
+        return Err(StartError::Problems(vec![key.to_string()]));
+    }
+    let observed = observe(store(), with_external_secrets(&objects, &settings));
     let mut problems = observed.problem_lines();
-    let settings = observed.settings.unwrap_or_else(|| Arc::new(settings));
+    let mut warnings = objects.warnings();
+    warnings.extend(observed.warnings.into_iter().map(|warning| warning.message));
+    warnings.extend(external.names.iter().map(|name| {
+        format!("the manifests have no Secret {name}, so its values are missing; add it with -f")
+    }));
     let settings = Arc::new(with_absolute_paths(&settings));
     let base = crate::package::apply_local_layers(
         &package.read(),
@@ -98,11 +114,8 @@ pub(super) fn gather(
             state,
             base,
             settings,
-            warnings: objects
-                .warnings()
-                .into_iter()
-                .chain(observed.warnings.into_iter().map(|warning| warning.message))
-                .collect(),
+            unknown: external.values,
+            warnings,
         }),
         (_, base) => {
             problems.extend(base.err().unwrap_or_default().lines());

@@ -128,6 +128,9 @@ fn render_template(
     for warning in undefined::locate(&package, &rendered.absent) {
         log(format!("warning: {warning}"));
     }
+    for warning in &rendered.shadowed {
+        log(format!("warning: {warning}"));
+    }
     let text = rendered
         .files
         .pop_first()
@@ -147,10 +150,11 @@ fn render_package(
         state,
         base,
         settings,
+        unknown,
         warnings,
     } = inputs;
     let paths = kubesup_service::paths(&settings, address(&settings));
-    let result = Renderer::default().make(&state, &base, &settings, &paths);
+    let result = Renderer::allowing(unknown).make(&state, &base, &settings, &paths);
     let revision = result.map_err(|errors| StartError::Problems(errors.lines()))?;
     for warning in revision
         .warnings

@@ -7,24 +7,18 @@ use handlebars::Template;
 use handlebars::template::{Parameter, TemplateElement};
 use kubesup_settings::Bind;
 
+use super::checkpoints::bodies;
 use super::dependencies::keys;
 
 /// Adds an `else` to each block whose argument is one of the binds, or one of their fields.
 pub(super) fn allow(template: &mut Template, binds: &[Bind]) {
     for element in &mut template.elements {
-        let bodies = match element {
-            TemplateElement::HelperBlock(block) => {
-                if block.params.first().is_some_and(|it| is_bind(it, binds)) {
-                    block.inverse.get_or_insert_default();
-                }
-                [block.template.as_mut(), block.inverse.as_mut()]
-            }
-            TemplateElement::PartialBlock(block) | TemplateElement::DecoratorBlock(block) => {
-                [block.template.as_mut(), None]
-            }
-            _ => continue,
-        };
-        for body in bodies.into_iter().flatten() {
+        if let TemplateElement::HelperBlock(block) = element
+            && block.params.first().is_some_and(|it| is_bind(it, binds))
+        {
+            block.inverse.get_or_insert_default();
+        }
+        for body in bodies(element) {
             allow(body, binds);
         }
     }

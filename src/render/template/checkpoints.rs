@@ -1,7 +1,8 @@
-//! Inserts the checks of [`Guard`] into parsed templates, without changing their output.
+//! Inserts the checks of [`Guard`](super::limits::Guard) into parsed templates, without changing their output.
 //!
 //! The engine has no callback for an iteration of its `each` helper or for a partial, and either can repeat without
-//! writing any output. Every block therefore starts with a call to a helper.
+//! writing any output. Every block therefore starts with a call to a helper, which also records the block's
+//! [shadowed arguments](shadowed).
 
 use std::collections::HashMap;
 
@@ -11,47 +12,64 @@ use handlebars::{
     Renderable as _, Template,
 };
 
-use super::limits::Guard;
+use super::helpers::Scope;
+use super::shadowed::{self, RootArgument};
+use crate::package::location::Location;
 
 /// The name of the [`Checkpoint`] helper. The space prevents templates from calling it.
 const CHECKPOINT: &str = "kubesup checkpoint";
 
-/// Adds a checkpoint to the start of the template and of each block in it.
-pub(super) fn insert(template: &mut Template) {
-    for element in &mut template.elements {
-        match element {
-            TemplateElement::HelperBlock(block) => {
-                for body in block.template.iter_mut().chain(&mut block.inverse) {
-                    insert(body);
-                }
-            }
-            TemplateElement::DecoratorBlock(inline) => {
-                if let Some(body) = &mut inline.template {
-                    insert(body);
-                }
-            }
-            TemplateElement::PartialBlock(partial) => {
-                if let Some(body) = &mut partial.template {
-                    insert(body);
-                    // The engine renders this body into its own buffer, which has no limit.
-                    let inner = std::mem::take(body);
-                    body.elements.push(checkpoint(Some(inner)));
-                }
-            }
-            _ => {}
+/// Adds a checkpoint to the start of the template and of each block in it. The template starts at `line` of `origin`.
+///
+/// Appends the root arguments of each block to `arguments`. Their indexes are the parameters of its checkpoint.
+pub(super) fn insert(
+    template: &mut Template,
+    origin: &Location,
+    line: usize,
+    arguments: &mut Vec<RootArgument>,
+) {
+    let mut indexes = Vec::new();
+    for (position, element) in template.elements.iter_mut().enumerate() {
+        // The engine records no line for `else if`.
+        let line = template.mapping.get(position).map_or(line, |it| it.0);
+        for path in shadowed::paths(element) {
+            indexes.push(Parameter::Literal(arguments.len().into()));
+            let origin = origin.clone();
+            arguments.push(RootArgument { origin, line, path });
+        }
+        for body in bodies(element) {
+            insert(body, origin, line, arguments);
+        }
+        if let TemplateElement::PartialBlock(partial) = element
+            && let Some(body) = &mut partial.template
+        {
+            // The engine renders this body into its own buffer, which has no limit.
+            let inner = std::mem::take(body);
+            body.elements.push(checkpoint(Vec::new(), Some(inner)));
         }
     }
-    template.elements.insert(0, checkpoint(None));
+    template.elements.insert(0, checkpoint(indexes, None));
     // The engine finds the line of an error by the index of the element.
     if let Some(position) = template.mapping.first().cloned() {
         template.mapping.insert(0, position);
     }
 }
 
+/// Returns the blocks that an element contains.
+pub(super) fn bodies(element: &mut TemplateElement) -> impl Iterator<Item = &mut Template> {
+    use TemplateElement::{DecoratorBlock, HelperBlock, PartialBlock};
+    let bodies = match element {
+        HelperBlock(block) => [block.template.as_mut(), block.inverse.as_mut()],
+        PartialBlock(block) | DecoratorBlock(block) => [block.template.as_mut(), None],
+        _ => [None, None],
+    };
+    bodies.into_iter().flatten()
+}
+
 /// Returns a call to the [`Checkpoint`] helper.
-fn checkpoint(body: Option<Template>) -> TemplateElement {
+fn checkpoint(parameters: Vec<Parameter>, body: Option<Template>) -> TemplateElement {
     let name = Parameter::Name(CHECKPOINT.to_owned());
-    let mut element = *Subexpression::new(name, Vec::new(), HashMap::new()).element;
+    let mut element = *Subexpression::new(name, parameters, HashMap::new()).element;
     if let TemplateElement::Expression(call) = &mut element {
         call.template = body;
     }
@@ -59,12 +77,12 @@ fn checkpoint(body: Option<Template>) -> TemplateElement {
 }
 
 /// Registers the helper that the checkpoints call.
-pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, guard: &'rc Guard<'rc>) {
-    render.register_local_helper(CHECKPOINT, Box::new(Checkpoint(guard)));
+pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'rc>) {
+    render.register_local_helper(CHECKPOINT, Box::new(Checkpoint(scope)));
 }
 
 /// A helper that counts a block, or renders its body with limited output if it has a body.
-struct Checkpoint<'a>(&'a Guard<'a>);
+struct Checkpoint<'a>(Scope<'a>);
 
 impl HelperDef for Checkpoint<'_> {
     fn call<'reg: 'rc, 'rc>(
@@ -75,10 +93,18 @@ impl HelperDef for Checkpoint<'_> {
         render: &mut RenderContext<'reg, 'rc>,
         out: &mut dyn Output,
     ) -> HelperResult {
+        let Checkpoint(scope) = self;
+        let arguments = helper.params().iter().filter_map(|index| {
+            let index = usize::try_from(index.value().as_u64()?).ok()?;
+            scope.root_arguments.get(index)
+        });
+        for argument in arguments.filter(|it| it.is_shadowed(context, render)) {
+            scope.undefined_refs.shadowed(argument);
+        }
+        let guard = scope.guard;
         match helper.template() {
-            Some(body) => body.render(registry, context, render, &mut self.0.output(out, 0)),
-            None => self
-                .0
+            Some(body) => body.render(registry, context, render, &mut guard.output(out, 0)),
+            None => guard
                 .enter_block()
                 .map_err(|exceeded| RenderErrorReason::NestedError(Box::new(exceeded)).into()),
         }

@@ -4,7 +4,7 @@
 //! Inside `each` and `with`, paths are relative to the block's argument, which counts as fully read. Paths can also
 //! leave the block (`../`, `@root`), so each path is also resolved from the root.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use handlebars::template::{HelperTemplate, Parameter, TemplateElement};
 use handlebars::{Path, PathSeg, Template};
@@ -60,6 +60,16 @@ pub enum Bound {
     Leaders,
 }
 
+/// The Pods of a bind that a file names, in order of increasing precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum BindUse {
+    /// The leader if the group elects one, and otherwise any member.
+    First,
+    Members,
+    /// The leader, possibly by searching the members.
+    Leader,
+}
+
 /// The values that a set of templates can read.
 #[derive(Debug)]
 pub(super) struct Reads {
@@ -67,16 +77,22 @@ pub(super) struct Reads {
     pub(super) cfg_paths: Vec<Keys>,
     /// Each bind and `cfg` key that a template names. This omits a member that is passed to a partial or to `lookup`.
     pub(super) exports: BTreeSet<(String, String)>,
+    /// The use of each bind, by file and bind. This omits a bind that a template uses only as a whole.
+    pub(super) bind_uses: BTreeMap<(String, String), BindUse>,
 }
 
 /// Returns the values that `templates` can read. They must include every partial.
-pub(super) fn analyze<'a>(templates: impl Iterator<Item = &'a Template>) -> Reads {
+pub(super) fn analyze<'a>(templates: impl Iterator<Item = (String, &'a Template)>) -> Reads {
     let mut collector = Collector::default();
-    templates.for_each(|template| collector.body(template, This::Context));
+    for (file, template) in templates {
+        collector.file = file;
+        collector.body(template, This::Context);
+    }
     Reads {
         reach: Reach::of(&collector),
         cfg_paths: collector.cfg_paths(),
         exports: collector.exports,
+        bind_uses: collector.bind_uses,
     }
 }
 
@@ -124,6 +140,9 @@ struct Collector {
     /// The bind that the current helper or an enclosing block refers to.
     bind: Option<String>,
     exports: BTreeSet<(String, String)>,
+    /// The rendered path of the current template.
+    file: String,
+    bind_uses: BTreeMap<(String, String), BindUse>,
 }
 
 impl Collector {
@@ -226,6 +245,20 @@ impl Collector {
         }
     }
 
+    fn record_bind_use(&mut self, keys: &[&str]) {
+        let (bind, used) = match (keys, self.bind.as_deref()) {
+            (["kube", "binds", bind, ..], _) => (*bind, BindUse::Members),
+            (["cfg" | "kube", ..], _) => return,
+            (_, Some(bind)) if keys.contains(&"leader") => (bind, BindUse::Leader),
+            (_, Some(bind)) if keys.contains(&"members") => (bind, BindUse::Members),
+            (_, Some(bind)) if keys.contains(&"first") => (bind, BindUse::First),
+            _ => return,
+        };
+        let entry = self.bind_uses.entry((self.file.clone(), bind.to_owned()));
+        let known = entry.or_insert(used);
+        *known = used.max(*known);
+    }
+
     fn path(&mut self, steps: &[PathSeg], this: This) {
         if steps.is_empty() && this == This::BlockArgument {
             self.has_unnamed_keys = true;
@@ -237,6 +270,7 @@ impl Collector {
             ["svc", ..] => self.bind = None,
             _ => {}
         }
+        self.record_bind_use(&keys);
         let is_relative = this == This::BlockArgument && keys.len() == steps.len();
         if let [member @ .., "cfg", key] = keys.as_slice()
             && (is_relative || !member.is_empty())

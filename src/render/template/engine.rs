@@ -10,7 +10,7 @@ use handlebars::{
     StringOutput, Template,
 };
 
-use super::error::TemplateError;
+use super::error::{ErrorKind, TemplateError};
 use super::helpers::{Scope, missing};
 use super::partials::PartialError;
 use super::{Rendered, blocks, checkpoints, helpers, nesting, partials, scan};
@@ -56,46 +56,35 @@ impl Registry {
     /// Parses and registers a template that passed the nesting check.
     pub(super) fn add(&mut self, name: &str, source: &Source) -> Result<(), TemplateError> {
         let parsed = catch_unwind(|| Template::compile_with_name(&source.text, name.to_owned()));
-        let template = match parsed {
-            Ok(Ok(template)) => template,
-            Ok(Err(error)) => return Err(explain(source, &error)),
-            Err(_) => {
-                return Err(TemplateError::Panic {
-                    origin: source.origin.clone(),
-                });
-            }
-        };
+        let parsed = parsed.map_err(|_| ErrorKind::Panic.at(&source.origin, None))?;
+        let template = parsed.map_err(|error| explain(source, &error))?;
         self.handlebars.register_template(name, template);
         self.origins.insert(name.to_owned(), source.origin.clone());
         Ok(())
     }
 
-    pub(super) fn templates(&self) -> impl Iterator<Item = &Template> {
-        self.handlebars.get_templates().values()
+    /// Returns each template with the path of its rendered file.
+    pub(super) fn templates(&self) -> impl Iterator<Item = (String, &Template)> {
+        let templates = self.handlebars.get_templates().iter();
+        templates.map(|(name, template)| (format!("{}/{name}", self.directory), template))
     }
 
     /// Rejects partials that form a cycle or are nested too deeply for the stack.
     pub(super) fn check_partials(&self) -> Result<(), TemplateError> {
-        let origin = |name: String| match self.origins.get(&name) {
-            Some(origin) => origin.clone(),
-            None => Location::File(name),
+        let (kind, name) = match partials::find_error(self.handlebars.get_templates()) {
+            None => return Ok(()),
+            Some(PartialError::Cycle(name)) => (ErrorKind::Cycle, name),
+            Some(PartialError::TooDeep(name)) => (ErrorKind::DeepPartials, name),
         };
-        match partials::find_error(self.handlebars.get_templates()) {
-            None => Ok(()),
-            Some(PartialError::Cycle(name)) => Err(TemplateError::Cycle {
-                origin: origin(name),
-            }),
-            Some(PartialError::TooDeep(name)) => Err(TemplateError::DeepPartials {
-                origin: origin(name),
-            }),
-        }
+        let origin = self.origins.get(&name).cloned();
+        Err(kind.at(&origin.unwrap_or(Location::File(name)), None))
     }
 
-    pub(super) fn rewrite(&mut self, change: impl Fn(&mut Template)) {
-        for name in self.origins.keys() {
+    pub(super) fn rewrite(&mut self, mut change: impl FnMut(&mut Template, &Location)) {
+        for (name, origin) in &self.origins {
             // The engine gives no mutable access to a registered template.
             if let Some(mut template) = self.handlebars.get_template(name).cloned() {
-                change(&mut template);
+                change(&mut template, origin);
                 self.handlebars.register_template(name, template);
             }
         }
@@ -143,26 +132,16 @@ impl Registry {
     ) -> Result<String, TemplateError> {
         let render = || self.render_one(name, context, scope, written);
         let rendered = catch_unwind(AssertUnwindSafe(render));
-        let part = |error: &RenderError| {
-            let name = error.template_name.as_ref();
-            let part = name.and_then(|name| self.origins.get(name));
-            part.unwrap_or(origin)
-        };
-        if let Some(exceeded) = scope.guard.exceeded() {
-            let error = rendered.ok().and_then(Result::err);
-            return Err(TemplateError::Exceeded {
-                origin: error.as_ref().map_or(origin, part).clone(),
-                line: error.as_ref().and_then(|error| error.line_no),
-                column: error.as_ref().and_then(|error| error.column_no),
-                exceeded,
-            });
-        }
-        match rendered {
-            Ok(Ok(text)) => Ok(text),
-            Ok(Err(error)) => Err(TemplateError::render(part(&error), &error)),
-            Err(_) => Err(TemplateError::Panic {
-                origin: origin.clone(),
-            }),
+        match (rendered, scope.guard.exceeded().map(ErrorKind::Exceeded)) {
+            (Ok(Ok(text)), None) => Ok(text),
+            (Ok(Err(error)), exceeded) => {
+                let name = error.template_name.as_ref();
+                let part = name.and_then(|name| self.origins.get(name));
+                let mut error = TemplateError::render(part.unwrap_or(origin), &error);
+                error.kind = exceeded.unwrap_or(error.kind);
+                Err(error)
+            }
+            (_, exceeded) => Err(exceeded.unwrap_or(ErrorKind::Panic).at(origin, None)),
         }
     }
 
@@ -180,7 +159,7 @@ impl Registry {
         // Render as the registry does, but with helpers that can access the scope.
         let mut render = RenderContext::new(template.name.as_ref());
         helpers::register(&mut render, scope);
-        checkpoints::register(&mut render, scope.guard);
+        checkpoints::register(&mut render, scope);
         let mut text = StringOutput::new();
         let mut output = scope.guard.output(&mut text, written);
         template.render(&self.handlebars, context, &mut render, &mut output)?;
@@ -201,12 +180,7 @@ fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError 
     if !is_cause {
         return engine_error;
     }
-    TemplateError::Parse {
-        origin: source.origin.clone(),
-        line: Some(block_error.line),
-        column: None,
-        reason: block_error.reason,
-    }
+    ErrorKind::Parse(block_error.reason).at(&source.origin, Some(block_error.line))
 }
 
 /// The maximum size of a template in bytes, multiplied by the number of its expressions.
@@ -217,16 +191,12 @@ const MAX_PARSE_COST: usize = 1_000_000_000;
 
 /// Rejects a template that would overflow the stack of the engine's parser, or take it too long.
 pub(super) fn check_parsable(source: &Source) -> Option<TemplateError> {
-    let origin = source.origin.clone();
     if let Err(line) = nesting::check(&source.text) {
-        return Some(TemplateError::TooDeep { origin, line });
+        return Some(ErrorKind::TooDeep.at(&source.origin, Some(line)));
     }
     let expressions = scan::mustaches(&source.text).count();
     if expressions.saturating_mul(source.text.len()) > MAX_PARSE_COST {
-        return Some(TemplateError::TooManyExpressions {
-            origin,
-            expressions,
-        });
+        return Some(ErrorKind::TooManyExpressions(expressions).at(&source.origin, None));
     }
     None
 }

@@ -6,6 +6,7 @@ use kubesup_settings::private::{self, Audience};
 
 use super::helpers::unknown_helper_message;
 use super::limits::Exceeded;
+use super::nesting::LIMIT;
 use super::scan::mustaches;
 use crate::package::Source;
 use crate::package::location::{Located, Location};
@@ -13,107 +14,59 @@ use crate::package::problems::truncate_middle;
 
 /// An error from parsing or rendering a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum TemplateError {
-    /// The template has a syntax error.
-    #[error("cannot parse template: {origin}{}: {}", at(*line, *column), Audience::Trusted.view(reason))]
-    Parse {
-        /// The origin of the template.
-        origin: Location,
-        /// The 1-based line number.
-        line: Option<usize>,
-        /// The 1-based column.
-        column: Option<usize>,
-        /// The parser's message, marked as private if it can quote more than a name.
-        reason: String,
-    },
-    /// The template failed to render.
-    #[error("cannot render template: {origin}{}: {}", at(*line, *column), Audience::Trusted.view(reason))]
-    Render {
-        /// The origin of the template.
-        origin: Location,
-        /// The 1-based line number.
-        line: Option<usize>,
-        /// The 1-based column.
-        column: Option<usize>,
-        /// The message from the helper or the engine, marked as private if it can quote more than a name.
-        reason: String,
-    },
+#[error("{}{origin}{}: {kind}", kind.prefix(), at(*line, *column))]
+pub struct TemplateError {
+    origin: Location,
+    /// The 1-based line number.
+    line: Option<usize>,
+    /// The 1-based column.
+    column: Option<usize>,
+    /// The cause.
+    pub kind: ErrorKind,
+}
+
+/// The cause of a [`TemplateError`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ErrorKind {
+    /// The template has a syntax error. The message is marked as private if it can quote more than a name.
+    #[error("{}", Audience::Trusted.view(.0))]
+    Parse(String),
+    /// A helper or the engine failed. The message is marked as private if it can quote more than a name.
+    #[error("{}", Audience::Trusted.view(.0))]
+    Render(String),
     /// Blocks or subexpressions exceed the nesting limit, which prevents a stack overflow.
+    #[error("nesting exceeds {LIMIT} levels; flatten the template")]
+    TooDeep,
+    /// This number of `{{…}}` expressions would take too long to parse.
     #[error(
-        "cannot parse template: {origin}, line {line}: nesting exceeds {} levels; flatten the template",
-        super::nesting::LIMIT
+        "{0} expressions are too many for a file of this size; if they belong to another program, deliver the file \
+         with the files setting or put it in a raw block; otherwise, split the template into partials"
     )]
-    TooDeep {
-        /// The origin of the template.
-        origin: Location,
-        /// The line that exceeds the limit.
-        line: usize,
-    },
-    /// The template would take too long to parse.
-    #[error(
-        "cannot parse template: {origin}: {expressions} expressions are too many for a file of this size; if they \
-         belong to another program, deliver the file with the files setting or put it in a raw block; otherwise, \
-         split the template into partials"
-    )]
-    TooManyExpressions {
-        /// The origin of the template.
-        origin: Location,
-        /// The number of `{{…}}` expressions.
-        expressions: usize,
-    },
-    /// The partials form a cycle, or a computed partial name prevents the cycle check.
-    #[error(
-        "cannot use template: {origin}: partials form a cycle or use a computed name; use literal names and \
-         remove the cycle"
-    )]
-    Cycle {
-        /// A template that is in the cycle or leads to it.
-        origin: Location,
-    },
+    TooManyExpressions(usize),
+    /// The template leads to a cycle of partials, or a computed partial name prevents the cycle check.
+    #[error("partials form a cycle or use a computed name; use literal names and remove the cycle")]
+    Cycle,
     /// The template and its partials exceed the nesting limit.
-    #[error(
-        "cannot use template: {origin}: nesting with partials exceeds {} levels; flatten the templates",
-        super::nesting::LIMIT
-    )]
-    DeepPartials {
-        /// The template that includes the partials.
-        origin: Location,
-    },
+    #[error("nesting with partials exceeds {LIMIT} levels; flatten the templates")]
+    DeepPartials,
     /// The render exceeded a limit or was canceled.
-    #[error("cannot render template: {origin}{}: {exceeded}", at(*line, *column))]
-    Exceeded {
-        /// The origin of the template.
-        origin: Location,
-        /// The 1-based line number.
-        line: Option<usize>,
-        /// The 1-based column.
-        column: Option<usize>,
-        /// The exceeded limit.
-        exceeded: Exceeded,
-    },
+    #[error("{0}")]
+    Exceeded(Exceeded),
     /// The deprecated path syntax `a[b]`, which also fails in current Habitat versions.
-    #[error("{origin}, line {line}: {{{{{old}}}}} uses deprecated path syntax; use {{{{{new}}}}}")]
+    #[error("{{{{{old}}}}} uses deprecated path syntax; use {{{{{new}}}}}")]
     OldPath {
-        /// The origin of the template.
-        origin: Location,
-        /// The 1-based line number.
-        line: usize,
         /// The expression between the braces.
-        old: String,
+        old: Box<str>,
         /// The corrected expression.
-        new: String,
+        new: Box<str>,
     },
     /// Block tags that start with `{{~` are alone on their lines. Unlike Habitat 1, the engine also removes the newline
     /// after such a tag.
     #[error(
-        "{origin}, line {line}: {{{{{tag}}}}} is alone on its line, so the lines around it are joined, unlike in \
-         Habitat 1; remove the ~ from each such block tag ({count} in this file)"
+        "{{{{{tag}}}}} is alone on its line, so the lines around it are joined, unlike in Habitat 1; remove the ~ \
+         from each such block tag ({count} in this file)"
     )]
     JoinedLines {
-        /// The origin of the template.
-        origin: Location,
-        /// The 1-based line number of the first tag.
-        line: usize,
         /// The first tag, without its braces.
         tag: String,
         /// The number of such tags in the template.
@@ -121,19 +74,39 @@ pub enum TemplateError {
     },
     /// The engine or a helper failed unexpectedly.
     #[error(
-        "cannot use template: {origin}: internal error in the template engine; simplify the template and report \
-         this as a kubesup bug"
+        "internal error in the template engine; simplify the template and report this as a kubesup bug"
     )]
-    Panic {
-        /// The origin of the template.
-        origin: Location,
-    },
+    Panic,
+}
+
+impl ErrorKind {
+    /// Returns an error of this kind in a template.
+    pub(super) fn at(self, origin: &Location, line: Option<usize>) -> TemplateError {
+        TemplateError {
+            origin: origin.clone(),
+            line,
+            column: None,
+            kind: self,
+        }
+    }
+
+    fn prefix(&self) -> &'static str {
+        match self {
+            Self::Parse(_) | Self::TooDeep | Self::TooManyExpressions(_) => {
+                "cannot parse template: "
+            }
+            Self::Render(_) | Self::Exceeded(_) => "cannot render template: ",
+            Self::Cycle | Self::DeepPartials | Self::Panic => "cannot use template: ",
+            Self::OldPath { .. } | Self::JoinedLines { .. } => "",
+        }
+    }
 }
 
 const INVALID_SYNTAX: &str = "invalid Handlebars syntax; if the braces are meant for the program, move the file to \
     kubesup.dev/files, or put the text between {{{{raw}}}} and {{{{/raw}}}}";
 
-fn at(line: Option<usize>, column: Option<usize>) -> String {
+/// Formats the known parts of a position, to follow an origin.
+pub(super) fn at(line: Option<usize>, column: Option<usize>) -> String {
     match (line, column) {
         (Some(line), Some(column)) => format!(", line {line}, column {column}"),
         (Some(line), None) => format!(", line {line}"),
@@ -144,13 +117,13 @@ fn at(line: Option<usize>, column: Option<usize>) -> String {
 impl Located for TemplateError {
     fn marked(&self) -> String {
         let message = self.to_string();
-        match self {
-            TemplateError::Parse { reason, .. } | TemplateError::Render { reason, .. } => {
+        match &self.kind {
+            ErrorKind::Parse(reason) | ErrorKind::Render(reason) => {
                 let start = message.strip_suffix(&*Audience::Trusted.view(reason));
                 format!("{}{reason}", start.unwrap_or_default())
             }
             // These messages quote a whole tag.
-            TemplateError::OldPath { .. } | TemplateError::JoinedLines { .. } => {
+            ErrorKind::OldPath { .. } | ErrorKind::JoinedLines { .. } => {
                 let (start, tag) = message.split_at(message.find("{{").unwrap_or_default());
                 format!("{start}{}", private::mark(tag))
             }
@@ -159,48 +132,26 @@ impl Located for TemplateError {
     }
 
     fn line(&self) -> Option<usize> {
-        match self {
-            TemplateError::Parse { line, .. }
-            | TemplateError::Render { line, .. }
-            | TemplateError::Exceeded { line, .. } => *line,
-            TemplateError::TooDeep { line, .. }
-            | TemplateError::OldPath { line, .. }
-            | TemplateError::JoinedLines { line, .. } => Some(*line),
-            TemplateError::Cycle { .. }
-            | TemplateError::TooManyExpressions { .. }
-            | TemplateError::DeepPartials { .. }
-            | TemplateError::Panic { .. } => None,
-        }
+        self.line
     }
 
     fn location(&self) -> Option<&Location> {
-        match self {
-            TemplateError::Parse { origin, .. }
-            | TemplateError::Render { origin, .. }
-            | TemplateError::TooDeep { origin, .. }
-            | TemplateError::TooManyExpressions { origin, .. }
-            | TemplateError::Cycle { origin }
-            | TemplateError::DeepPartials { origin }
-            | TemplateError::Exceeded { origin, .. }
-            | TemplateError::OldPath { origin, .. }
-            | TemplateError::JoinedLines { origin, .. }
-            | TemplateError::Panic { origin } => Some(origin),
-        }
+        Some(&self.origin)
     }
 }
 
 impl TemplateError {
     pub(super) fn parse(origin: &Location, error: &handlebars::TemplateError) -> Self {
         let (line, column) = error.pos().unzip();
-        TemplateError::Parse {
+        TemplateError {
             origin: origin.clone(),
             line,
             column,
-            reason: match error.reason() {
+            kind: ErrorKind::Parse(match error.reason() {
                 // The parser's message lists the names of grammar rules.
                 TemplateErrorReason::InvalidSyntax(_) => INVALID_SYNTAX.to_owned(),
                 reason => private::mark(&one_line(&reason.to_string())),
-            },
+            }),
         }
     }
 
@@ -225,11 +176,11 @@ impl TemplateError {
             }
             reason => private::mark(&one_line(&reason.to_string())),
         };
-        TemplateError::Render {
+        TemplateError {
             origin: origin.clone(),
             line: error.line_no,
             column: error.column_no,
-            reason: truncate_middle(&reason),
+            kind: ErrorKind::Render(truncate_middle(&reason)),
         }
     }
 }
@@ -242,12 +193,8 @@ pub(super) fn old_paths(source: &Source) -> impl Iterator<Item = TemplateError> 
         for at in mustache.old_keys.iter().rev() {
             new.insert(*at, '.');
         }
-        TemplateError::OldPath {
-            origin: source.origin.clone(),
-            line: mustache.line(&source.text),
-            old: mustache.inside.to_owned(),
-            new,
-        }
+        let (old, new) = (mustache.inside.into(), new.into());
+        ErrorKind::OldPath { old, new }.at(&source.origin, Some(mustache.line(&source.text)))
     })
 }
 
@@ -264,12 +211,8 @@ pub(super) fn joined_lines(source: &Source) -> Option<TemplateError> {
         is_block && !word.ends_with('~') && mustache.is_standalone(&source.text)
     });
     let first = tags.next()?;
-    Some(TemplateError::JoinedLines {
-        origin: source.origin.clone(),
-        line: first.line(&source.text),
-        tag: truncate_middle(&one_line(first.inside)),
-        count: 1 + tags.count(),
-    })
+    let (tag, count) = (truncate_middle(&one_line(first.inside)), 1 + tags.count());
+    Some(ErrorKind::JoinedLines { tag, count }.at(&source.origin, Some(first.line(&source.text))))
 }
 
 /// Precedes the first error of each template with its uses of the deprecated path syntax, which are the likely cause.
@@ -278,7 +221,7 @@ pub(super) fn with_causes(
     errors: Vec<TemplateError>,
 ) -> Vec<TemplateError> {
     let mut remaining = warnings.to_vec();
-    remaining.retain(|warning| matches!(warning, TemplateError::OldPath { .. }));
+    remaining.retain(|warning| matches!(warning.kind, ErrorKind::OldPath { .. }));
     let mut all = Vec::new();
     for error in errors {
         all.extend(remaining.extract_if(.., |old| old.location() == error.location()));

@@ -20,6 +20,7 @@ use kubesup_settings::keys::hint;
 use serde_json::Value;
 
 use super::limits::Guard;
+use super::shadowed::RootArgument;
 use super::undefined::UndefinedRefs;
 use crate::package::redaction::{SecretPaths, token};
 
@@ -32,6 +33,8 @@ pub(super) struct Scope<'b> {
     pub(super) secret_paths: &'b SecretPaths,
     /// The collector for undefined references.
     pub(super) undefined_refs: &'b UndefinedRefs,
+    /// The arguments that the checkpoints refer to.
+    pub(super) root_arguments: &'b [RootArgument],
 }
 
 impl Scope<'_> {
@@ -84,14 +87,10 @@ const ENGINE: [&str; 17] = [
     "and", "or", "not", "len",
 ];
 
-/// Returns the names of all helpers that a template can call.
-fn all_names() -> impl Iterator<Item = &'static str> {
-    ENGINE.into_iter().chain(names())
-}
-
 /// Returns the error message for an unknown helper.
 pub(super) fn unknown_helper_message(name: &str) -> String {
-    format!("unknown helper {name}{}", hint(name, all_names()))
+    let names = ENGINE.into_iter().chain(names());
+    format!("unknown helper {name}{}", hint(name, names))
 }
 
 /// Returns the names of the helpers that kubesup registers.

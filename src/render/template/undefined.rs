@@ -1,16 +1,17 @@
 //! Records template references to undefined values during a render, and reports them with file and line.
 //!
 //! Values that can be temporarily missing are not reported: a leader, a bind or a list element. Values passed to `if`,
-//! `with`, `each` or `default` are not reported either.
+//! `with`, `each` or `default` are reported only if they are [shadowed](super::shadowed).
 
 use std::collections::{BTreeMap, HashSet};
-use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
 use handlebars::{Context, RenderContext, ScopedJson};
 use serde_json::Value;
 
+use super::error::at;
 use super::scan::mustaches;
+use super::shadowed::RootArgument;
 use crate::package::location::Location;
 use crate::package::problems::{MAX_MESSAGE_CHARS, MAX_PROBLEMS};
 use crate::package::{Hook, Package, Source};
@@ -25,7 +26,13 @@ pub struct UndefinedRef {
 }
 
 /// An undefined value that a template prints, with its source location. Displays as a one-line warning.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{origin}{}: {{{{{path}}}}} is not defined in the configuration or the template context; fix the name, or use \
+     \\{{{{{path}}}}} to output literal braces; provide a file in another template language through \
+     kubesup.dev/files, which kubesup does not render",
+    at(*line, None)
+)]
 pub struct UndefinedValue {
     /// The template's file, or its object and key.
     pub origin: Location,
@@ -35,23 +42,7 @@ pub struct UndefinedValue {
     pub path: String,
 }
 
-impl fmt::Display for UndefinedValue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let UndefinedValue { origin, line, path } = self;
-        write!(f, "{origin}")?;
-        if let Some(line) = line {
-            write!(f, ", line {line}")?;
-        }
-        write!(
-            f,
-            ": {{{{{path}}}}} is not defined in the configuration or the template context; fix the name, or use \
-             \\{{{{{path}}}}} to output literal braces; provide a file in another template language through \
-             kubesup.dev/files, which kubesup does not render"
-        )
-    }
-}
-
-/// The trees in which the Pod will have more values than this render, because `kubesup check` lacks a Secret.
+/// The trees in which the Pod will have more values than this render, because the manifests lack a Secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct UnknownValues {
     /// `cfg`.
@@ -93,6 +84,7 @@ struct Recorded {
     /// The file and path pairs already checked. Each pair is checked only once.
     seen: HashSet<(String, String)>,
     undefined: Vec<(String, String)>,
+    shadowed: Vec<RootArgument>,
 }
 
 impl UndefinedRefs {
@@ -122,6 +114,20 @@ impl UndefinedRefs {
         if is_new && is_undefined(path, self.unknown, context, render) {
             recorded.undefined.push((file.clone(), path.to_owned()));
         }
+    }
+
+    /// Records an argument that a block shadows.
+    pub(super) fn shadowed(&self, argument: &RootArgument) {
+        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
+        if recorded.shadowed.len() < MAX_PROBLEMS && !recorded.shadowed.contains(argument) {
+            recorded.shadowed.push(argument.clone());
+        }
+    }
+
+    /// Returns and clears the shadowed arguments.
+    pub(super) fn take_shadowed(&self) -> Vec<RootArgument> {
+        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
+        std::mem::take(&mut recorded.shadowed)
     }
 
     /// Returns and clears the recorded references, and prefixes their file names with `directory`.
@@ -199,14 +205,10 @@ pub fn locate(package: &Package, undefined: &[UndefinedRef]) -> Vec<UndefinedVal
             .filter(|(other, _)| other.starts_with(directory));
         let mut all = own.into_iter().chain(others.map(|(_, source)| *source));
         let location = all.find_map(|source| Some((source, line(source, path)?)));
-        let (origin, line) = match (location, own) {
-            (Some((source, line)), _) => (&source.origin, Some(line)),
-            (None, Some(source)) => (&source.origin, None),
-            (None, None) => (&Location::File(file.clone()), None),
-        };
+        let source = location.map(|(source, _)| source).or(own);
         UndefinedValue {
-            origin: origin.clone(),
-            line,
+            origin: source.map_or_else(|| Location::File(file.clone()), |it| it.origin.clone()),
+            line: location.map(|(_, line)| line),
             path: path.clone(),
         }
     };

@@ -109,6 +109,7 @@ impl Service {
             binds: configuration.binds().to_vec(),
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
+            restart_wait: self.restart_gate.wait(),
             checking: configuration.is_checking(),
             first_check_errors: configuration.first_check_errors(),
             config_errors: self.config_errors(),

@@ -433,3 +433,38 @@ fn deletion_after_write_reloads_binds_without_edit() {
     assert_eq!(simulator.disk["config/app.conf"], "a false");
     assert_eq!(simulator.started.last(), Some(&Hook::Reconfigure));
 }
+
+#[test]
+fn snapshot_reports_restart_only_while_it_waits() {
+    let reason = |simulator: &Simulator| simulator.service.snapshot().restart_wait;
+    for is_reverted in [false, true] {
+        let mut simulator = standalone(&["!x", "y"]);
+        assert_eq!(
+            reason(&simulator),
+            Some("restart is waiting for unavailable members")
+        );
+        if is_reverted {
+            simulator.see_config("a");
+        } else {
+            see_members(&mut simulator, &["x", "y"]);
+        }
+        simulator.advance(S);
+        assert_eq!(reason(&simulator), None);
+    }
+}
+
+#[test]
+fn restart_for_bound_pods_logs_one_warning() {
+    for (mut package, count) in [(restarting_package(), 1), (simulator::package(), 0)] {
+        package.config = [("db".into(), source("{{toJson bind.db.members}}"))].into();
+        let mut simulator = Simulator::of(package, &[(Key::Bind, "db:pg")]);
+        simulator.see_pod(json!({}));
+        simulator.see_config("a");
+        for ready in [true, false] {
+            see_endpoint(&mut simulator, ready);
+            simulator.advance(S);
+        }
+        assert!(simulator.started.contains(&Hook::Run));
+        assert_eq!(simulator.logged("bind db: config/db names").len(), count);
+    }
+}

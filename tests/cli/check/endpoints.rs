@@ -3,6 +3,8 @@
 use super::{annotated, findings_in, with_field};
 use crate::support::package::TestDir;
 
+const RELOAD: &str = "kubesup.dev/reconfigure: 'signal:HUP'";
+
 /// Returns the rules that a package with this file violates.
 fn rules(manifests: &str, path: &str, text: &str) -> Vec<String> {
     let dir = TestDir::new();
@@ -16,8 +18,10 @@ fn rules(manifests: &str, path: &str, text: &str) -> Vec<String> {
 
 /// Returns manifests with the binds `db`, whose Service has these annotations and ports, and `other`.
 fn bound(annotations: &str, ports: &str) -> String {
-    let workload = annotated("kubesup.dev/bind: 'db:pg,other:demo', kubesup.dev/strict: 'true'")
-        .replace("clusterIP: None", "ports: [{port: 1}]");
+    let workload = annotated(&format!(
+        "kubesup.dev/bind: 'db:pg,other:demo', kubesup.dev/strict: 'true', {RELOAD}"
+    ))
+    .replace("clusterIP: None", "ports: [{port: 1}]");
     format!(
         "{workload}---\napiVersion: v1\nkind: Service\nmetadata: {{name: pg, annotations: {{{annotations}}}}}\n\
          spec: {{ports: [{ports}]}}\n"
@@ -164,5 +168,68 @@ fn own_readiness_in_restarting_file_is_warning() {
         (&restarts, "config/a", "{{toJson svc.members}}"),
     ] {
         assert_eq!(rules(manifests, path, text), [""; 0], "{path}: {text}");
+    }
+}
+
+#[test]
+fn own_value_in_member_loop_is_warning() {
+    let manifests = bound("", "{name: sql, port: 1}");
+    for (body, is_shadowed) in [
+        ("{{#if cfg.tls}}ssl{{/if}}", true),
+        ("{{default false cfg.tls}}", true),
+        ("{{#if @root.cfg.tls}}ssl{{/if}}", false),
+        ("{{default 1 cfg.sql}} {{default 1 cfg.optional}}", false),
+    ] {
+        let dir = TestDir::new();
+        let text = ["{{#each bind.db.members}}", body, "{{/each}}"].join("\n");
+        dir.write("all.yaml", &manifests)
+            .write("default.toml", "tls = true\nsql = 2")
+            .write("hooks/run", "#!/bin/sh\n")
+            .write("config/a", &text);
+        let expected = is_shadowed.then_some("render-warning: config/a, 2");
+        assert_eq!(findings_in(&dir), expected.as_slice(), "{body}");
+    }
+}
+
+#[test]
+fn bound_pods_in_restarting_file_are_warning() {
+    const LOOP: &str = "#!/bin/sh\n{{#eachAlive bind.db.members}}{{sys.ip}}{{/eachAlive}}";
+    let reloads = bound("", "{port: 1}");
+    let restarts = reloads.replace(RELOAD, "");
+    for (manifests, path, text) in [
+        (&restarts, "config/a", LOOP),
+        (&reloads.replace("signal:HUP", "restart"), "config/a", LOOP),
+        (&reloads, "hooks/run", LOOP),
+        (
+            &restarts,
+            "config/a",
+            "{{#with bind.db}}{{toJson members}}{{/with}}",
+        ),
+        (
+            &restarts,
+            "config/a",
+            "{{#eachReady kube.binds.db}}{{name}}{{else}}{{/eachReady}}",
+        ),
+    ] {
+        assert_eq!(
+            rules(manifests, path, text),
+            ["render-warning"],
+            "{path}: {text}"
+        );
+    }
+    for (manifests, path) in [
+        (&reloads, "config/a"),
+        (&restarts.replace("db:pg", "db:pg:address"), "config/a"),
+        (&with_field(&restarts, "args: [run, --once]"), "config/a"),
+        (&restarts, "hooks/health-check"),
+    ] {
+        assert_eq!(rules(manifests, path, LOOP), [""; 0], "{path}: {manifests}");
+    }
+    for leader in [
+        "{{#with bind.db.leader}}{{sys.ip}}{{/with}}",
+        "{{#with bind.db.first}}{{sys.ip}}{{/with}}",
+        "{{#each bind.db.members as |m|}}{{#if m.leader}}{{m.sys.ip}}{{/if}}{{/each}}",
+    ] {
+        assert_eq!(rules(&restarts, "config/a", leader), [""; 0], "{leader}");
     }
 }

@@ -286,7 +286,7 @@ fn probe_on_blocking_path_is_deadlock() {
         ),
         ("startupProbe", "/readyz", "9631", true),
         ("livenessProbe", "/livez", "9631", false),
-        ("livenessProbe", "/readyz", "8080", false),
+        ("livenessProbe", "/services", "8080", false),
         ("readinessProbe", "/readyz", "9631", false),
     ] {
         let probe = format!("{field}: {{httpGet: {{path: '{path}', port: {port}}}}}");
@@ -310,4 +310,52 @@ fn sidecar_may_have_startup_probe_on_readyz() {
         &manifests.replace("startupProbe", "livenessProbe"),
         &[("probe-deadlock", "containers[demo].livenessProbe")],
     );
+}
+
+#[test]
+fn kubesup_path_on_other_port_is_warning() {
+    let own_paths = annotated("kubesup.dev/health-check: 'http://:8080/readyz'");
+    for (field, path, port) in [
+        ("readinessProbe", "/readyz", "8080"),
+        ("readinessProbe", "/readyz?verbose", "http"),
+        ("livenessProbe", "/readyz", "8080"),
+        ("startupProbe", "/livez", "8080"),
+    ] {
+        let probed = |manifests| {
+            let named = with_field(manifests, "ports: [{name: http, containerPort: 8080}]");
+            with_field(
+                &named,
+                &format!("{field}: {{httpGet: {{path: '{path}', port: {port}}}}}"),
+            )
+        };
+        let key = format!("containers[demo].{field}");
+        assert_findings(&probed(GOOD), &[("probe-port", &key)]);
+        assert_findings(&probed(&own_paths), &[]);
+    }
+}
+
+#[test]
+fn executable_needs_init_container_and_shared_volume() {
+    let mount = "volumeMounts: [{name: bin, mountPath: /kubesup}]";
+    let install = "name: install, image: kubesup, args: [install, /kubesup]";
+    let unmounted = format!("{{{install}}}");
+    let mounted = format!("{{{install}, {mount}}}");
+    let copy = format!("{{name: copy, image: tools, command: [cp, /a, /kubesup/], {mount}}}");
+    for (init, mount, source, is_missing) in [
+        ("", mount, "emptyDir: {}", true),
+        (&unmounted, mount, "emptyDir: {}", true),
+        (&mounted, "", "emptyDir: {}", true),
+        (&mounted, mount, "emptyDir: {}", false),
+        (&copy, mount, "emptyDir: {}", false),
+        ("", mount, "hostPath: {path: /opt}", false),
+        ("", "", "emptyDir: {}", false),
+    ] {
+        let spec = format!(
+            "initContainers: [{init}]\n      volumes: [{{name: bin, {source}}}]\n      containers:"
+        );
+        let manifests = with_field(&valid_with("containers:", &spec), mount);
+        let manifests = with_field(&manifests, "command: [/kubesup/kubesup, run, --, demo]");
+        let expected = is_missing.then_some(("not-installed", "containers[demo].command"));
+        assert_findings(&manifests, expected.as_slice());
+    }
 }

@@ -1,6 +1,7 @@
 //! Tests the findings for keys that nothing reads, and for Secrets that are not in the manifests.
 
 use super::{GOOD, annotated, check_in, findings_in};
+use crate::support::kubesup::command;
 use crate::support::package::{TestDir, demo_package};
 
 /// Returns the demo package with these manifests, one more template, and these values in `demo-config`.
@@ -101,4 +102,23 @@ fn secret_with_hashed_name_is_missing() {
         findings_in(&dir),
         ["dependency: all.yaml, StatefulSet default/demo, kubesup.dev/secrets"]
     );
+}
+
+#[test]
+fn render_omits_external_secret_with_warning() {
+    let manifests = annotated(
+        "kubesup.dev/secrets: vault, kubesup.dev/files: secret/tls, kubesup.dev/strict: 'true', \
+         kubesup.dev/link: files/tls.key=/etc/tls.key",
+    );
+    let dir = project(&manifests, "{{cfg.user}}:{{cfg.password}}", "user = 'app'");
+    let output = TestDir::new();
+    let [from, to] = [&dir, &output].map(|it| it.path().display().to_string());
+    let outcome = command(&["render", "-f", &from, "-r", &to], &[]);
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    for name in ["vault", "tls"] {
+        let warning = format!("warning: the manifests have no Secret {name}");
+        assert!(outcome.log.contains(&warning), "{outcome:?}");
+    }
+    let text = std::fs::read_to_string(output.path().join("config/more.conf"));
+    assert_eq!(text.expect("the file"), "app:");
 }

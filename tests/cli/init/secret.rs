@@ -76,12 +76,14 @@ fn missing_key_external_secret_and_optional_secret_differ() {
     let dir = project_with_secret();
     let edit = |script| succeeds(&dir, &format!("sed -i '{script}' web/deployment.yaml"));
     edit("s/key: secrets.toml/key: typo/");
-    assert_prints(&dir, 1, CHECK, "in the key typo");
+    for command in [CHECK, CONFIG, RENDER] {
+        assert_prints(&dir, 1, command, "in the key typo");
+    }
 
     edit("s/name: web-secrets/name: vault/");
     assert_prints(&dir, 0, CHECK, "default/vault is not in the manifests");
-    for command in [CONFIG, RENDER, RUN] {
-        assert_prints(&dir, 1, command, "the manifests have no Secret vault");
+    for (status, command) in [(0, CONFIG), (0, RENDER), (1, RUN)] {
+        assert_prints(&dir, status, command, "the manifests have no Secret vault");
         succeeds(&dir, &format!("KUBESUP_CFG=db.password=1 {command}"));
     }
 

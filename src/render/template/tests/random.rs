@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Limits, SecretPaths, Strictness, source};
 use crate::package::{Hook, Package};
+use crate::template::error::ErrorKind;
 use crate::template::test_support::plain;
 use crate::template::{TemplateError, compile, nesting};
 
@@ -266,9 +267,7 @@ fn context() -> impl Strategy<Value = Value> {
 
 /// Asserts that the errors are not empty and do not include an engine panic.
 fn no_panic(errors: &[TemplateError]) {
-    let panic = errors
-        .iter()
-        .find(|error| matches!(error, TemplateError::Panic { .. }));
+    let panic = errors.iter().find(|error| error.kind == ErrorKind::Panic);
     assert_eq!(panic, None);
     assert!(!errors.is_empty());
 }

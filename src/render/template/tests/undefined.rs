@@ -125,3 +125,63 @@ fn reports_at_most_fifty_warnings() {
     let context = json!({"l": vec![json!({}); 100]});
     assert_eq!(locations(&[("t", &text)], context).len(), 50);
 }
+
+/// Returns the warnings about shadowed arguments in a template, which can include `part`.
+fn shadowed(text: &str) -> Vec<String> {
+    let member = json!({"alive": true, "ready": true, "cfg": {"port": 1}, "sys": {"ip": "b"}});
+    let context = json!({
+        "cfg": {"tls": false, "port": 2, "hosts": ["a", "b"], "pool": {"max": 1}},
+        "sys": {"ip": "a"}, "pkg": {"name": "a"}, "bind": {"db": {}}, "kube": {"pod": {}},
+        "svc": {"leader": null, "members": [member, member]},
+    });
+    let package = package(&[("t", text), ("part", "\n{{#if cfg.tls}}{{/if}}")]);
+    let rendered = compile(&package, Strictness::Strict)
+        .expect("templates")
+        .render(context, &SecretPaths::default(), &Limits::default())
+        .expect("files");
+    rendered.shadowed.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn shadowed_argument_warns_once_in_every_block() {
+    for (helper, argument) in [
+        ("each", "cfg.hosts"),
+        ("each", "(range 2)"),
+        ("with", "cfg.pool"),
+        ("eachAlive", "svc.members as |m|"),
+        ("eachReady", "svc.members"),
+    ] {
+        for (body, path) in [
+            ("{{#if cfg.tls}}{{/if}}", "cfg.tls"),
+            ("{{#if false}}{{else if bind.db}}{{/if}}", "bind.db"),
+            ("{{#unless svc.leader}}{{/unless}}", "svc.leader"),
+            ("{{quote (default 1 pkg.name)}}", "pkg.name"),
+            ("{{#each kube.pod}}{{else}}{{/each}}", "kube.pod"),
+            ("{{#with 1}}{{default 1 ../cfg.tls}}{{/with}}", "cfg.tls"),
+            ("{{> part}}", "cfg.tls"),
+        ] {
+            let text = format!("{{{{#{helper} {argument}}}}}\n{body}{{{{/{helper}}}}}");
+            let warnings = shadowed(&text);
+            assert_eq!(warnings.len(), 1, "{text}: {warnings:?}");
+            for part in [", line 2: ", &format!("write @root.{path},")] {
+                assert!(warnings[0].contains(part), "{text}: {warnings:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn shadowed_argument_has_its_own_location() {
+    let text = "{{default 1 sys.ip}}\n{{#each cfg.hosts}}\n{{default 1 sys.ip}}{{> part}}{{/each}}";
+    let warnings = shadowed(text);
+    assert!(warnings[0].starts_with("t, line 3: sys.ip is undefined"));
+    assert!(warnings[1].starts_with("part, line 2: cfg.tls is undefined"));
+}
+
+#[test]
+fn explicit_and_defined_arguments_are_not_shadowed() {
+    let text = "{{#each svc.members as |m|}}{{joinHostPort sys.ip cfg.port}}{{default 1 cfg.optional}}\
+        {{default 1 m.cfg.tls}}{{default 1 this.cfg.tls}}{{default 1 ../cfg.tls}}{{default 1 @root.cfg.tls}}{{/each}}\
+        {{#with cfg.none}}{{else}}{{default 1 cfg.tls}}{{/with}}{{> part}}";
+    assert_eq!(shadowed(text), [""; 0]);
+}

@@ -1,0 +1,45 @@
+//! Determines which rendered files restart the program when they change.
+
+use kubesup_settings::{Hook, Reconfigure, Settings};
+use kubesup_state::{BoundLeader, ClusterState};
+
+use crate::package::Package;
+use crate::template::BindUse;
+
+/// Returns whether a change to a file in `config/` restarts the program.
+pub fn for_config(package: &Package, settings: &Settings) -> bool {
+    match settings.reconfigure {
+        Some(Reconfigure::Restart) => true,
+        Some(_) => false,
+        None => !package.config.is_empty() && !package.hooks.contains_key(&Hook::Reconfigure),
+    }
+}
+
+/// Returns whether a change to this file, such as `hooks/run`, restarts the program.
+pub fn for_file(path: &str, package: &Package, settings: &Settings) -> bool {
+    let start_hooks = [Hook::Init, Hook::Run, Hook::PostRun].map(Hook::path);
+    start_hooks.contains(&path) || (path.starts_with("config/") && for_config(package, settings))
+}
+
+/// Returns whether a long-running program follows a bind's Pods, and might use the Service's address instead. An address
+/// cannot replace a leader or the Pod's own peers.
+pub(crate) fn follows_pods(
+    bind: &str,
+    used: BindUse,
+    state: &ClusterState,
+    settings: &Settings,
+) -> bool {
+    let Some(group) = state.binds.get(bind) else {
+        return false;
+    };
+    let names_pods = match used {
+        // Manifests have neither endpoints nor the Lease, so they do not show whether the group elects a leader.
+        BindUse::First => group.leader == BoundLeader::NoElection && !group.members.is_empty(),
+        BindUse::Members => true,
+        BindUse::Leader => false,
+    };
+    let is_own =
+        settings.service.as_ref() == Some(&group.service) && group.namespace == state.pod.namespace;
+    let is_task = settings.once || state.pod.container.is_task;
+    names_pods && !group.is_address && !is_own && !is_task
+}
