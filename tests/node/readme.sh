@@ -8,6 +8,7 @@ set -euo pipefail
 . "$here/readme/project.sh"
 . "$here/readme/udp.sh"
 . "$here/readme/hang.sh"
+. "$here/readme/daily.sh"
 . "$here/readme/leader.sh"
 . "$here/readme/guide.sh"
 
@@ -38,7 +39,8 @@ sys.exit(not has(json.load(sys.stdin)[0], json.loads(sys.argv[1])[0]))' "$(block
 prepare_node
 serve_images "$NODE_NGINX" "$NODE_BUSYBOX" "$NODE_BROKEN" "$NODE_UNBOUND"
 tests=()
-[ $# -gt 0 ] || set -- example project secret tutorial udp hang project_guides leader worker environments helm_3 helm_4 gate
+[ $# -gt 0 ] || set -- example project secret tutorial udp hang daily kinds project_guides leader worker stuck_worker \
+  environments helm_3 helm_4 gate
 for name; do
   "test_$name" &
   tests+=($!)

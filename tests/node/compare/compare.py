@@ -157,7 +157,7 @@ def describe(result: Result) -> dict[str, str]:
         "Restarts": f"{result.container_restarts} / {result.program_restarts}",
         "Helm": ", ".join("ok" if succeeded else "fails" for succeeded in result.helm_succeeded),
         "Gate": ", ".join("waits" if gate is Gate.WAITING else str(gate.value) for gate in result.gates),
-        "Helm + gate": f"{sum(result.release_seconds):.0f} + {result.gate_seconds:.0f} s" if has_times else "",
+        "Release + wait": f"{sum(result.release_seconds):.0f} + {result.gate_seconds:.0f} s" if has_times else "",
     }
 
 

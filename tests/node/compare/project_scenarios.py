@@ -7,11 +7,16 @@ The conditions in scenarios.py apply, with the way `kustomize` as the control.
 from project_bind_trial import ProjectBindTrial
 from project_images import SETTING
 from project_trial import FIRST, GATE_TIMEOUT, ProjectTrial, Release
-from trial import KUBESUP_ONLY, PROJECT_WAYS, Gate, scenario
+from trial import KUBESUP_ONLY, PROJECT_WAYS, Gate, Way, scenario
 
 TYPO = "no_such_directive"
 # The default restart budget allows five crashes in five minutes, so it never ends a program that runs this long.
 CRASH_INTERVAL = 80
+# Kills nginx 5 seconds after its file gets the value "crash".
+CRASH_WRAPPER = """(
+  while sleep 0.5; do case `cat "$0"` in *crash*) break; esac; done
+  sleep 5; kill -KILL `cat /tmp/nginx.pid`
+) & exec"""
 
 
 def expect_typo_and_deletion(trial: ProjectTrial, release: Release) -> None:
@@ -57,6 +62,50 @@ def project_value_edit(trial: ProjectTrial) -> None:
     trial.allow_program_restarts(3)
     trial.apply(Release(value="2"))
     trial.expect_success()
+
+
+@scenario(PROJECT_WAYS)
+def project_reload_value(trial: ProjectTrial) -> None:
+    """The README's edit. The target is 35 s, which a busy machine can miss, so the table only reports the time."""
+    trial.deploy(http=True, reload=True)
+    trial.time_release(Release(value="2"))
+    if trial.way is Way.KUBESUP:
+        trial.expect_same_containers()
+
+
+def expect_stop_at_canary(trial: ProjectTrial, value: str, cause: str, harm_seconds: int) -> None:
+    """Applies a value that passes the check and the reload, and can then harm one of three Pods for some time."""
+    trial.allow_errors(harm_seconds / 3, because="the canary serves requests until kubesup detects the harm")
+    files = [trial.file(pod, "/kubesup/svc/app/config/nginx.conf") for pod in trial.pods()]
+    written = {file: file.stat().st_mtime_ns for file in files}
+    trial.apply(Release(value=value))
+    trial.expect_gate(Gate.FAILED, mentions=cause, seconds=GATE_TIMEOUT)
+    trial.expect_serving(FIRST.edit)
+    edited = sum(file.stat().st_mtime_ns != before for file, before in written.items())
+    trial.expect(edited == 1, f"the edit reaches one Pod, not {edited}")
+    trial.expect_same_containers()
+    trial.expect_start(trial.delete_pod(trial.pods()[0]), FIRST.edit)
+
+
+@scenario(KUBESUP_ONLY)
+def project_reload_errors(trial: ProjectTrial) -> None:
+    trial.deploy(http=True, reload=True)
+    expect_stop_at_canary(trial, "2; return 500", cause="status 500", harm_seconds=15)
+
+
+@scenario(KUBESUP_ONLY)
+def project_reload_hang(trial: ProjectTrial) -> None:
+    """nginx delays each response by a minute. Three checks need longer to time out than the window lasts."""
+    trial.deploy(http=True, reload=True)
+    value = "2; location ~ / { auth_basic closed; auth_basic_user_file /dev/null; } auth_delay 60s"
+    expect_stop_at_canary(trial, value, cause="timed out", harm_seconds=35)
+
+
+@scenario(KUBESUP_ONLY, short=True)
+def project_reload_crash(trial: ProjectTrial) -> None:
+    trial.deploy(http=True, reload=True, wrapper=CRASH_WRAPPER)
+    trial.allow_program_restarts(1)
+    expect_stop_at_canary(trial, "crash", cause="SIGKILL", harm_seconds=15)
 
 
 @scenario(PROJECT_WAYS)

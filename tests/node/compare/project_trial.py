@@ -7,6 +7,7 @@ import json
 import os
 import re
 import shutil
+import time
 from pathlib import Path
 
 from base_trial import TIMEOUT
@@ -18,6 +19,7 @@ from trial import HERE, Gate, Trial, Way
 STATE_ANNOTATION = "kubesup.dev/rollout-state"
 # With the default settings, an edit of a value needs two stability windows, and a drain for each Pod.
 GATE_TIMEOUT = 2 * TIMEOUT
+RELOAD_FLAGS = ["--check=nginx -t -c nginx.conf", "--reconfigure=signal:HUP", "--reconfigure-confirm=workers"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -71,8 +73,13 @@ class ProjectTrial(Trial):
     def _manifest(self) -> Path:
         return self._project / ("deployment.yaml" if self.way is Way.KUBESUP else "app.yaml")
 
-    def write_files(self, first: Release = FIRST, replicas: int = 3, wrapper: str = "exec", http: bool = False) -> None:
-        """Creates the files. `wrapper` is shell code that precedes the command, and `http` checks /."""
+    def write_files(
+        self, first: Release = FIRST, replicas: int = 3, wrapper: str = "exec", http: bool = False, reload: bool = False
+    ) -> None:
+        """Creates the files. `wrapper` is shell code that precedes the command, and `http` checks /.
+
+        `reload` adds the README's check and reload.
+        """
         self._program = dataclasses.replace(NGINX, container="main")
         self._values, self.client = {"replicas": replicas}, Client(NGINX.request)
         command = ["sh", "-c", f'{wrapper} nginx -g "daemon off;" -c "$0"']
@@ -80,6 +87,7 @@ class ProjectTrial(Trial):
             (self._directory / "nginx.conf").write_text(first.nginx_conf)
             flags = ["--image=app:1", f"--port={PORT}", "--template=nginx.conf", "--user=65534:65534"]
             flags += [f"--health-check=http://pod-ip:{PORT}/"] if http else []
+            flags += RELOAD_FLAGS if reload else []
             init = [os.environ["NODE_KUBESUP"], "init", "app", *flags, "--", *command, "nginx.conf"]
             # The image is only on the node, so init must find no tool that would query a registry.
             env = ["env", f"--chdir={self._directory}", "PATH=/nonexistent"]
@@ -115,6 +123,17 @@ class ProjectTrial(Trial):
         else:
             (self._project / "nginx.conf").write_text(release.nginx_conf.replace("{{cfg.value}}", release.value))
         self.kubectl("apply", "--validate=false", f"--kustomize={self._project}")
+
+    def time_release(self, release: Release) -> None:
+        """Applies a release, and records the time until the way's `rollout status` command succeeds."""
+        started = time.monotonic()
+        self.apply(release)
+        applied = time.monotonic()
+        self.result.release_seconds.append(applied - started)
+        if self.way is Way.KUSTOMIZE:
+            self.kubectl("rollout", "status", self.workload)
+            self.result.gate_seconds += time.monotonic() - applied
+        self.expect_success()
 
     def undo(self, previous: Release) -> None:
         self._edit = previous.edit

@@ -2,7 +2,7 @@
 # Follows the guide for charts under load, as the administrator of a restricted namespace. Sourced by readme.sh.
 
 guide=docs/how-to/add-kubesup-to-a-chart.md
-gated_upgrade="helm upgrade web examples/chart -f kubesup.yaml -f gate.yaml"
+gated_upgrade="helm upgrade web ./own-chart -f kubesup.yaml"
 
 web_containers() { containers --selector=app=web; }
 web_spec() { k get deployment web -o 'jsonpath={.spec}'; }
@@ -17,8 +17,8 @@ assert_serving() { # PATTERN, which matches a header or the body
 }
 
 install_chart() {
-  [ "$(grep -c '```sh' "$root/$guide") $(grep -c '```yaml' "$root/$guide")" = "10 1" ] ||
-    fail "expected ten sh blocks and one yaml block in $guide"
+  [ "$(grep -c '```sh' "$root/$guide") $(grep -c '```yaml' "$root/$guide")" = "8 1" ] ||
+    fail "expected eight sh blocks and one yaml block in $guide"
   run_commands $guide 1
   original_spec=$(web_spec) original_objects=$(all_objects)
   start_load
@@ -35,7 +35,7 @@ start_load() {
 
 add_kubesup() {
   block $guide yaml 1 >kubesup.yaml
-  run_commands $guide 2 3 4
+  run_commands $guide 2 3
   await_three_pods
   expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
   assert_serving '^Hello$'
@@ -45,30 +45,39 @@ add_kubesup() {
 make_edits() {
   local before
   before=$(web_containers)
-  run_commands $guide 5
+  run_commands $guide 4
   assert_serving '^Bonjour$'
-  expect 1 "$(commands_of $guide 6 | sed -n 1p)" 'hooks failed'
-  expect 1 "$(commands_of $guide 6 | sed 1d)" 'invalid return code "oops"'
+  expect 0 "$(commands_of $guide 5 | sed -n 1p)"
+  expect 1 "$(commands_of $guide 5 | sed 1d)" 'invalid return code "oops"'
   assert_serving '^Bonjour$'
   [ "$(web_containers)" = "$before" ] || fail "an edit replaced a Pod or restarted a container"
-  pass "$suite: every Pod reloads a good edit, and the gate fails a typo. $(count_requests)"
+  pass "$suite: every Pod reloads a good edit, and --wait reports a typo. $(count_requests)"
 
-  run_commands $guide 7
+  run_commands $guide 6
   [ "$(web_containers)" != "$before" ] || fail "no Pod was replaced"
   expect 0 "kubectl get configmap web -o yaml" 'return oops'
   assert_serving '^Bonjour$'
   pass "$suite: a new Pod starts although the ConfigMap has a typo. $(count_requests)"
 }
 
+# Copies the chart, and adds the gate to its templates.
+create_own_chart() {
+  cp -r examples/chart own-chart
+  expect 0 "helm template web ./own-chart -f kubesup.yaml | kubesup rbac --gate --image kubesup:0.1.0 -f - >objects.yaml"
+  sed -n '/^apiVersion: batch/,$p' objects.yaml >own-chart/templates/gate.yaml
+}
+
 revert_typo() { # ROLLBACK_FLAG
+  create_own_chart
   expect 1 "$gated_upgrade --set status=typo $1" 'has been rolled back'
   expect 0 "kubectl get configmap web -o yaml" 'return 200'
   expect 0 "kubectl logs job/web-kubesup" 'The edit to ConfigMap web failed'
+  expect 0 "kubectl delete job web-kubesup"
   pass "$suite: $1 reverts a typo"
 }
 
 remove_kubesup() {
-  run_commands $guide 8 9 10
+  run_commands $guide 4 7 8
   await_three_pods
   assert_serving '^Bonjour$'
   [ "$(web_spec)" = "$original_spec" ] || fail "the Deployment differs from the original: $(web_spec)"
@@ -110,6 +119,7 @@ test_gate() {
   enter_namespace gate
   install_chart
   add_kubesup
+  create_own_chart
   expect 0 "$gated_upgrade --set greeting=Bonjour --set 'secretFiles.token=add_header Token new;'" &
   await "the gate runs" 90 'each_pod "{.status.phase}" --selector=job-name | grep Running'
   k delete pods --selector=job-name >/dev/null

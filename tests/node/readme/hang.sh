@@ -18,8 +18,15 @@ test_hang() {
   enter_project hang
   run_lines "$(readme_lines 1,4)"
   sed -i 's|# \(kubesup.dev/on-health-failure\)|\1|' web/deployment.yaml
-  expect 0 "kubesup check --strict -k web"
-  run_lines "$(readme_lines 5)"
+  # The first start outlasts the limits of both the liveness probe and on-health-failure.
+  printf '%s\n' '- sh' '- -c' '- mkdir /run/started && sleep 40; exec "$0" "$@"' |
+    insert_after web/deployment.yaml '^ *args:$' '            '
+  block "$daily" yaml 3 | add_annotations
+  echo 'progressDeadlineSeconds: 900' | insert_after web/deployment.yaml '^spec:' '  '
+  run_commands "$daily" 1
+  [ "$(k logs --selector=app.kubernetes.io/name=web --tail=-1 | grep -c 'main process started')" = 3 ] &&
+    ! project_containers | grep -v ' 0$' || fail "a slow start was interrupted"
+  pass "hang: a slow start is not interrupted"
   before=$(project_containers)
   assert_recovers_from_hang app.kubernetes.io/instance=web 80
   run_lines "$(readme_lines '6,$')"

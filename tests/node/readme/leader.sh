@@ -119,16 +119,36 @@ worker_output() {
 }
 await_output() { await "the workers have printed: $1" 90 "[ \"\$(worker_output)\" = '$1' ]"; } # OUTPUT
 
+deploy_worker() { # PAGE
+  run_commands "$1" 1
+  block "$1" yaml 1 | insert_after worker/deployment.yaml '^      annotations:' '        '
+  block "$1" handlebars 1 >worker/config/run.sh
+  # With the value stuck-N, the worker hangs after N heartbeats.
+  sed -i 's/do sleep 1;/& n=$((n + 1)); while [ {{cfg.queue}} = stuck-$n ]; do sleep 1; done;/' worker/config/run.sh
+  add_hook "$1" 2 health-check
+  add_hook "$1" 3 check
+  run_commands "$1" 2
+  await_output "started: orders"
+}
+
+test_stuck_worker() {
+  local value instance=worker deploy="kubectl apply -k worker && kubesup rollout status deployment/worker --wait"
+  enter_project stuck-worker restricted
+  deploy_worker docs/how-to/run-a-singleton-worker.md
+  # A window that equals the heartbeat limit sometimes detects the first value, but cannot detect the second.
+  for value in stuck-1 stuck-8; do
+    echo "queue = '$value'" >worker/values.toml
+    expect 1 "$deploy" health
+    await "a worker has the previous value" 120 '[[ $(worker_output) == *"started: $value"*"started: orders" ]]'
+    pass "stuck-worker: the value $value is rolled back: $(worker_output)"
+  done
+  expect 0 "kubectl delete -k worker --wait=false"
+}
+
 test_worker() {
   local old instance=worker page=docs/how-to/run-a-singleton-worker.md
   enter_project worker restricted
-  run_commands $page 1
-  block $page yaml 1 | insert_after worker/deployment.yaml '^      annotations:' '        '
-  block $page handlebars 1 >worker/config/run.sh
-  add_hook $page 2 health-check
-  add_hook $page 3 check
-  run_commands $page 2
-  await_output "started: orders"
+  deploy_worker $page
 
   sed -i 's/image: busybox/image: broken/' worker/deployment.yaml
   assert_release_stalls 'cannot load a library'

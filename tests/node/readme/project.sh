@@ -98,9 +98,8 @@ test_project() {
   expect 0 "kubectl delete -k web"
 }
 
-# Follows the comment in kustomization.yaml.
 add_secret() {
-  echo 'secret = "hunter2"' >web/secrets.toml
+  run_commands "$daily" 2
   sed -i '/^# secretGenerator:/,$s/^# //' web/kustomization.yaml
   sed -i '/# env:/,/secretKeyRef/s/# //' web/deployment.yaml
 }
@@ -111,14 +110,13 @@ test_secret() {
   run_lines "$(readme_lines 1,4)"
   add_secret
   # With any other password, nginx prints the password and exits.
-  echo 'map "" $hunter2 { default accepted; } add_header Password ${{cfg.secret}};' >>web/config/default.conf
-  expect 0 "kubesup check --strict -k web"
-  run_lines "$(readme_lines 5)"
+  echo 'map "" $hunter2 { default accepted; } add_header Password ${{cfg.password}};' >>web/config/default.conf
+  run_commands "$daily" 1
   assert_response 'Password: accepted'
   send_requests
   old=pod-template-hash=$(project_pods '{.metadata.labels.pod-template-hash}' | uniq)
 
-  echo 'secret = "swordfish"' >web/secrets.toml
+  echo 'password = "swordfish"' >web/secrets.toml
   expect 1 "$(readme_lines 5)" 'failed on|rejected'
   cp output shown
   expect 0 "kubectl delete pod $(project_pods '{.metadata.name}' "$old" | sed -n 1p)"
@@ -231,7 +229,7 @@ create_large_project() {
   expect 0 "$(readme_lines 2 | sed 's|--template|--template conf.d/included.conf &|')" 'may not read conf.d/included.conf'
   run_lines "$(readme_lines 3,4)"
   mkdir web/config/headers
-  echo 'add_header Secret {{cfg.secret}};' >web/config/headers/secret.conf
+  echo 'add_header Secret {{cfg.password}};' >web/config/headers/secret.conf
   printf 'include {{pkg.svc_config_path}}/%s/*.conf;\n' conf.d headers >>web/config/default.conf
   echo '- {name: web-headers, options: {immutable: true}, files: [config/headers/secret.conf]}' | add_generator
   sed -i '/mountPath: .*config *}$/a\            - {name: headers, mountPath: /kubesup/package/config/headers}' web/deployment.yaml
@@ -240,7 +238,7 @@ create_large_project() {
   echo '  - {name: web-tls, options: {disableNameSuffixHash: true}, literals: [tls.key=key]}' >>web/kustomization.yaml
   sed -i '/kubesup.dev\/reconfigure-/d; /kubesup.dev\/check:/d' web/deployment.yaml
   instance=web add_hook docs/how-to/elect-a-leader.md 2 check
-  printf 'kubesup.dev/%s\n' 'files: secret/web-tls' 'reconfigure: restart' 'topology: leader' | add_annotations
+  printf 'kubesup.dev/%s\n' 'files: secret/web-tls' 'reconfigure: restart' 'topology: leader' 'stability-window: 30s' | add_annotations
   expect 0 "cd web && kubesup rbac -k . >rbac.yaml && kubesup check --strict -k ."
 }
 
@@ -252,7 +250,7 @@ deploy_environment() { # NAME GREETING
   cd "for-$1" || exit
   run_lines "$(commands_of $page 1 | sed "$rename")"
   block $page yaml 1 | sed "$rename" >"$1/kustomization.yaml"
-  echo "secret = '$1-password'" >"$1/secrets.toml"
+  echo "password = '$1-password'" >"$1/secrets.toml"
   block $page yaml 2 >>"$1/kustomization.yaml"
   expect 0 "kubesup check -k $1" '/web-tls is not in the manifests'
   block $page yaml 3 | sed "$rename" >>"$1/kustomization.yaml"
