@@ -81,7 +81,9 @@ impl RejectionLog {
                 "the previous configuration error no longer applies",
             )];
         }
-        let new = self.0.iter().filter(|message| !logged.contains(message));
+        // The rollout state repeats this member's own failure, without the program's output.
+        let is_logged = |message: &str| logged.iter().any(|it| it.starts_with(message));
+        let new = self.0.iter().filter(|message| !is_logged(message));
         new.cloned().map(LogRecord::warn).collect()
     }
 }

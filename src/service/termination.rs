@@ -36,7 +36,7 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         (_, true, false) => write!(text, "{subject} exited with status {}", ended.code),
     };
     if status.restart_count > 0 {
-        let _ = write!(text, " after {}", count(status.restart_count, "restart"));
+        let _ = write!(text, " ({})", count(status.restart_count, "restart"));
     }
     if let Some(advice) = ended.last_output().and_then(advice) {
         let _ = write!(text, "; {advice}");
@@ -143,7 +143,7 @@ mod tests {
             restart_count: 1,
             ..Status::default()
         };
-        assert!(report(&status, 7, 7).is_some_and(|text| text.ends_with(" after 1 restart\n")));
+        assert!(report(&status, 7, 7).is_some_and(|text| text.ends_with(" (1 restart)\n")));
     }
 
     #[test]

@@ -138,7 +138,9 @@ fn wait_prints_each_step_and_survives_outage() {
     group.updated(2, 3);
     group.serving([true; 3]);
     group.store(record("new", "new", &[NEW; 3]));
-    waiting.expect("3 of 3 members updated; waiting for the workload's rolling update\n");
+    waiting.expect(&format!(
+        "revision {new}: waiting for the workload's rolling update\n"
+    ));
     group.updated(3, 3);
     waiting.expect(&format!("revision {new} successfully rolled out\n"));
     assert_eq!(waiting.child.wait().expect("a status").code(), Some(0));

@@ -80,15 +80,17 @@ pub(super) fn last_output<'a>(changes: impl Iterator<Item = &'a Change>) -> Opti
     Some(last_lines(failed.output.clone()))
 }
 
-/// Returns the program's last exit with an error, unless it has since passed a health check or received an edit.
-pub(super) fn last_crash(history: &[Change]) -> Option<&HookRun> {
-    let is_recent = |it: &&Change| {
+/// Returns the last run of the program that began with `revision` and failed, unless a health check has passed since.
+pub(super) fn last_crash<'a>(history: &'a [Change], revision: &str) -> Option<&'a HookRun> {
+    let changes = history.iter().take_while(|it| {
         !matches!(it.health.as_deref(), Some("OK" | "WARNING"))
-            && (it.revision.is_none() || it.action == ChangeAction::Start)
-    };
-    let changes = history.iter().take_while(is_recent);
-    let mut runs = changes.flat_map(|change| change.hooks.iter().rev());
-    runs.find(|run| run.hook == Hook::Run.name() && run.exit_code.is_some_and(|code| code != 0))
+            && it.revision.as_ref().is_none_or(|id| id == revision)
+    });
+    let write = changes.clone().filter(|it| it.revision.is_some()).last();
+    let written_at = write.map_or(0, |it| it.first_seen_at);
+    let runs = changes.flat_map(|change| change.hooks.iter().rev());
+    runs.filter(|run| run.hook == Hook::Run.name() && run.started_at >= written_at)
+        .find(|run| run.exit_code.is_some_and(|code| code != 0))
 }
 
 /// Returns the end of the program's output in a container's log, without the repetitions from its restarts.
@@ -174,6 +176,25 @@ mod tests {
         let start = "2027-01-02T08:45:32.491928Z  INFO main process started, PID 7\ntypo\n\
                      2027-01-02T08:45:32.591928Z  WARN the program exited with status 1\n";
         assert_eq!(of_log(&start.repeat(2)), ["typo"]);
+    }
+
+    #[test]
+    fn crash_does_not_count_against_its_fix() {
+        let run = json!({"started_at": 10, "hook": "run", "exit_code": 1, "output": []});
+        let crash = || json!({"action": "restart", "hooks": [run]});
+        let start = |id, at| json!({"action": "start", "revision": id, "first_seen_at": at});
+        let counts = |history: [_; 3], id| last_crash(&history.map(|it| parse(&it)), id).is_some();
+        assert!(counts([start("bad", 50), crash(), start("bad", 10)], "bad"));
+        assert!(!counts(
+            [start("fix", 50), crash(), start("bad", 10)],
+            "fix"
+        ));
+        assert!(!counts(
+            [crash(), start("fix", 20), start("bad", 10)],
+            "fix"
+        ));
+        let healthy = json!({"action": "none", "health": "OK"});
+        assert!(!counts([healthy, crash(), start("bad", 10)], "bad"));
     }
 
     #[test]

@@ -10,14 +10,9 @@ use kubesup_rollout::{
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
+use super::progress::LONG_WAIT;
 use super::unready::UnreadyPod;
 use crate::display::table::{ColorMode, plain, table};
-
-/// How long a step of `kubesup rollout status --wait` lasts before the command shows why a Pod is still starting.
-const SLOW_STEP: Duration = Duration::from_secs(15);
-
-/// How long a step of `kubesup rollout status --wait` lasts before the command gives advice.
-const STALLED_STEP: Duration = Duration::from_secs(90);
 
 /// A group's rollout, compared with the live ConfigMaps and the workload.
 pub(super) struct Report {
@@ -91,14 +86,14 @@ impl Report {
         let warnings = self.warnings().into_iter();
         let mut lines: Vec<_> = warnings.map(|it| format!("warning: {it}")).collect();
         if let Some(pod) = &self.details.unready
-            && (pod.diagnosis.condition.is_error() || elapsed >= SLOW_STEP)
+            && elapsed >= pod.diagnosis.condition.normal_duration()
         {
             lines.extend(pod.output());
             lines.push(pod.line());
         }
         let progress = self.progress();
         lines.push(match self.summary.waiting.as_ref().and_then(Wait::advice) {
-            Some(advice) if elapsed >= STALLED_STEP => {
+            Some(advice) if elapsed >= LONG_WAIT => {
                 format!("{progress}; if this takes longer than you expect, {advice}")
             }
             _ => progress,
@@ -223,6 +218,9 @@ impl Report {
                 Verdict::Failed => format!("revision {latest} failed on {pod}{next}"),
                 _ => format!("revision {latest} failed on {pod}: {reason}{next}"),
             }
+        } else if let Some(wait @ Wait::Update(..)) = waiting {
+            // The old Pods can have the same revision, so their number shows no progress.
+            format!("revision {latest}: {wait}")
         } else {
             let members = &self.summary.members;
             let rows = members.iter().filter_map(|member| member.row);

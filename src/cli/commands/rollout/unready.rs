@@ -9,12 +9,16 @@ use kubesup_settings::printable;
 
 use super::failure::{cause_lines, quote};
 use super::program_error::{last_crash, last_lines, last_output};
+use super::progress::LONG_WAIT;
 
 /// How long a new Pod's program can stay down before `kubesup rollout status --wait` fails, unless `rollout-timeout` is
 /// shorter.
 ///
 /// The kubelet restarts a container twice in this time, so a brief outage of a dependency fails no release.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a step of `kubesup rollout status --wait` lasts before the command shows why a program has not started.
+const SLOW_START: Duration = Duration::from_secs(15);
 
 /// The newest Pod that is not ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +56,9 @@ pub(super) struct Diagnosis {
 pub(super) enum Condition {
     /// The container has not started, for example because its image is being pulled.
     Pending,
-    /// The program waits for a dependency, or is not healthy.
+    /// The program is not running, for example because it waits for a dependency.
+    Waiting,
+    /// The program is running, but is not healthy.
     Starting,
     /// kubesup has rejected the first configuration, or cannot write or link it.
     Rejected,
@@ -65,9 +71,13 @@ pub(super) enum Condition {
 }
 
 impl Condition {
-    /// Returns whether the condition cannot be a step of a normal start.
-    pub(super) fn is_error(self) -> bool {
-        !matches!(self, Condition::Pending | Condition::Starting)
+    /// Returns how long the condition can be a part of a normal start, and needs no explanation.
+    pub(super) fn normal_duration(self) -> Duration {
+        match self {
+            Condition::Pending | Condition::Waiting => SLOW_START,
+            Condition::Starting => LONG_WAIT,
+            _ => Duration::ZERO,
+        }
     }
 }
 
@@ -81,7 +91,11 @@ impl Diagnosis {
         } else if status.phase == "backing_off" {
             output = last_output(status.last_changes.iter().rev());
             Condition::Down
-        } else if let (Some(run), Some(_)) = (last_crash(&status.last_changes), status.pid) {
+        } else if check.name != "healthy" {
+            Condition::Waiting
+        } else if let Some(latest) = &status.revisions.latest
+            && let Some(run) = last_crash(&status.last_changes, &latest.id)
+        {
             reason = format!(
                 "the program exited with status {}, and is starting again",
                 run.exit_code?
@@ -142,7 +156,9 @@ impl UnreadyPod {
             Condition::Restarted(last) if let Condition::Restarted(first) = first => {
                 last.saturating_sub(first) >= DOWN_TIMEOUT.as_secs() || elapsed >= timeout
             }
-            Condition::Starting | Condition::Restarted(_) => elapsed >= timeout,
+            Condition::Waiting | Condition::Starting | Condition::Restarted(_) => {
+                elapsed >= timeout
+            }
             Condition::Pending => false,
         }
     }
