@@ -176,7 +176,8 @@ impl Wait {
     /// Returns how to find the cause of a long wait. Returns `None` if the wait ends by itself, or names its own fix.
     pub fn advice(&self) -> Option<&'static str> {
         match self {
-            Wait::Canary(_) | Wait::Completion | Wait::Undone | Wait::Secret(_) => None,
+            Wait::Canary(_) | Wait::Completion | Wait::Undone => None,
+            Wait::Secret(_) => Some("fix that change, or run kubesup rollout promote"),
             Wait::Update(update, _) if *update != Update::Progressing => None,
             Wait::Replicas { .. } => Some("check the workload's Events"),
             Wait::Unavailable(_) => Some("check the Pod's log, and fix or delete the Pod"),
@@ -219,8 +220,7 @@ impl fmt::Display for Wait {
             Wait::Leader => f.write_str("a leader to be promoted and to pass the stability window"),
             Wait::Secret(pods) => write!(
                 f,
-                "{} to recover from a change to a Secret or a watched file; fix that change, or run kubesup rollout \
-                 promote to load it on the other Pods",
+                "{} to recover from a change to a Secret or a watched file",
                 if pods.is_empty() { "a Pod".to_owned() } else { list(pods) }
             ),
             Wait::Unavailable(pods) => write!(f, "{} to become available", list(pods)),

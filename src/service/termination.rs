@@ -30,8 +30,8 @@ pub fn report(status: &Status, own_code: i32, code: i32) -> Option<String> {
         (_, false, _) => write!(text, "{subject} {}", ended.summary()),
         (_, true, true) => write!(
             text,
-            "{subject} failed to start: exited with status {} after {:.1?}",
-            ended.code, ended.duration
+            "{subject} failed to start: exited with status {}",
+            ended.code
         ),
         (_, true, false) => write!(text, "{subject} exited with status {}", ended.code),
     };

@@ -77,7 +77,8 @@ fn render(package: &Package, strictness: Strictness) -> Result<Rendered, Vec<Tem
             // The checkpoints must not change the output.
             let plain = plain(package, strictness).expect("the template parses");
             let plain = plain.render(context(), &SecretPaths::default(), &Limits::default());
-            assert_eq!(plain.as_ref(), Ok(rendered));
+            let output = plain.as_ref().map(|it| (&it.files, &it.absent));
+            assert_eq!(output, Ok((&rendered.files, &rendered.absent)));
         }
         rendered
     });

@@ -7,7 +7,7 @@ use super::assert_outcome;
 use super::format::config;
 use super::group::Group;
 
-const NO_FILE: &str = "the edit changed no file";
+const NO_FILE: &str = "the last live edit changed no file";
 
 /// Replaces the data of the ConfigMap, and returns the output of a successful `--wait`.
 fn apply(group: &mut Group, data: Value) -> String {

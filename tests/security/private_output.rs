@@ -325,7 +325,7 @@ fn token_and_control_socket_give_access_to_output() {
     }
     let health = kubesup.run_subcommand(&["status"]).stdout;
     assert!(
-        health.contains(&format!("CRITICAL: {MARKER} (")),
+        health.contains(&format!("first health check yet: {MARKER} (")),
         "{health}"
     );
 }

@@ -47,8 +47,8 @@ impl JobExit {
         let first_line = lines.find(|line| !line.is_empty());
         let end = match (ended.killed, ended.pid, self.cause) {
             (true, ..) => format!(
-                "the health check timed out after {ran:.1?} and was killed; make the check faster or raise \
-                 health-check-timeout"
+                "the health check timed out after {ran:.1?} and was killed; if the program works, make the check faster \
+                 or raise health-check-timeout"
             ),
             // If no process ran, the output is the error message.
             (_, None, _) if first_line.is_some() => {

@@ -114,9 +114,7 @@ pub(super) fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &s
     let mut lines = quote(pod, &details);
     lines.push(format!("{outcome}: {}.", reason.trim_end_matches('.')));
     if error.is_empty() {
-        lines.push(format!(
-            "To see the program's own error, run kubectl logs {pod}."
-        ));
+        lines.push(format!("For details, run kubectl logs {pod}."));
     }
     lines
 }

@@ -133,7 +133,9 @@ impl Report {
         let mut members = self.summary.members.iter();
         let line = match self.verdict() {
             Verdict::Complete if members.all(|it| it.row.is_some_and(|row| row.is_unchanged)) => {
-                format!("revision {latest} successfully rolled out, but the edit changed no file")
+                format!(
+                    "revision {latest} successfully rolled out, but the last live edit changed no file"
+                )
             }
             Verdict::Complete => format!("revision {latest} successfully rolled out"),
             Verdict::NoReplicas => {

@@ -21,7 +21,8 @@ const MAX_OVERRIDES: usize = 1_000;
 /// A key that hides the value of a lower layer. Displays as a one-line warning, without the values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{origin}: {path} overrides the value from {overridden}, which has no effect; set it in only one place"
+    "{origin}: {path} overrides the value from {overridden}, which has no effect; unless you intend that, remove the \
+     overriding key"
 )]
 pub struct OverriddenKey {
     /// The source of the value that is in effect.

@@ -342,11 +342,14 @@ fn assert_files_or_errors(cases: u32) {
                 let paths: Vec<_> = templates.cfg_paths().iter().map(Vec::as_slice).collect();
                 remove_unused(&mut reduced["cfg"], &paths);
                 let reduced = templates.render(reduced, &SecretPaths::default(), &Limits::default());
-                prop_assert_eq!(reduced.as_ref().ok(), rendered.as_ref().ok(), "unused keys do not change the output");
+                // Only the checkpoints find shadowed arguments, which are not a part of the output.
+                let output = |result: Result<crate::template::Rendered, _>| result.ok().map(|it| (it.files, it.absent));
+                let rendered = output(rendered);
+                prop_assert_eq!(&output(reduced), &rendered, "unused keys do not change the output");
                 let plain = plain(&package, strictness).expect("the templates parse");
                 let plain = plain.render(context, &SecretPaths::default(), &Limits::default());
                 // If an expression has two errors, either can be reported.
-                prop_assert_eq!(plain.ok(), rendered.ok(), "checkpoints do not change the output");
+                prop_assert_eq!(output(plain), rendered, "checkpoints do not change the output");
             }
         }
     });
