@@ -233,9 +233,14 @@ fn healthy(snapshot: &Snapshot) -> Vec<String> {
     if snapshot.status.health.is_passing() {
         return Vec::new();
     }
-    vec![truncate::line(&printable::line(
-        &snapshot.status.health_line(),
-    ))]
+    let mut reasons = Vec::new();
+    // A main process can keep running although it cannot use its files.
+    if snapshot.status.is_starting {
+        reasons.clone_from(&snapshot.ignored_check_errors);
+    }
+    let health = snapshot.status.health_line();
+    reasons.push(truncate::line(&printable::line(&health)));
+    reasons
 }
 
 fn config(snapshot: &Snapshot) -> Vec<String> {

@@ -92,6 +92,8 @@ pub(crate) struct Configuration {
     admission: Admission,
     /// Whether any files have passed the check in this container.
     has_passed_check: bool,
+    /// The error of the check despite which the program has started, until a check passes.
+    ignored_check: Option<UpdateError>,
     /// The number of observed changes to the Secrets and the watched files.
     secret_changes: u64,
     /// The own copy when it last passed the stability window, for the status.
@@ -128,6 +130,7 @@ impl Configuration {
             stale_probe_until: None,
             admission: Admission::default(),
             has_passed_check: false,
+            ignored_check: None,
             secret_changes: 0,
             verified_copy: None,
             awaits_restart: false,

@@ -59,6 +59,8 @@ pub struct Snapshot {
     pub checking: bool,
     /// Why the `check` hook prevents the first start, although the files are on disk, one line each.
     pub first_check_errors: Vec<String>,
+    /// The errors of the `check` setting despite which the program has started, one line each.
+    pub ignored_check_errors: Vec<String>,
     /// Why the latest revision was rejected or has failed, or why the cluster state is not written, one line each.
     pub config_errors: Vec<String>,
     /// The details of the `config_errors` that describe a rollback or a failed rollout.
@@ -144,6 +146,7 @@ impl Snapshot {
             && self.restart_wait == other.restart_wait
             && self.checking == other.checking
             && self.first_check_errors == other.first_check_errors
+            && self.ignored_check_errors == other.ignored_check_errors
             && self.pending == other.pending
             && self.waiting == other.waiting
     }

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::assert_outcome;
 use super::group::Group;
+use crate::support::wait_until;
 
 #[test]
 #[ignore = "needs an API server: run make test"]
@@ -27,6 +28,26 @@ fn slow_start_and_good_edit_print_no_alarm_or_advice() {
     for text in ["CRITICAL", "warning", "; if this"] {
         assert!(!output.contains(text), "{text}: {output}");
     }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn failed_check_explains_program_that_never_becomes_healthy() {
+    let mut group = Group::empty();
+    group.arguments = &["--check", "sh -c 'echo no temporary directory; exit 1'"];
+    group.fail(&["*"]);
+    group.add(0);
+    group.add(1);
+    for number in [0, 1] {
+        group.expect_log(number, "main process started");
+    }
+    let server = group.forwarding_server();
+    let arguments = ["rollout", "status", "deployment/demo"];
+    wait_until(
+        "the command shows the check's error",
+        || group.run_with(&server.kubeconfig(), &arguments).stdout,
+        |status| status.contains("no temporary directory"),
+    );
 }
 
 #[test]

@@ -280,6 +280,8 @@ impl Configuration {
             if !may_write {
                 return self.reject(update, error, facts);
             }
+        } else {
+            self.ignored_check = None;
         }
         // A newer edit or cluster state follows. Otherwise, frequent changes would never reach the disk.
         self.start_write(update, write, facts);
@@ -302,6 +304,7 @@ impl Configuration {
         );
         self.outputs
             .push(Output::Log(line.with("error", error.lines().join("; "))));
+        self.ignored_check = Some(error.clone());
         true
     }
 

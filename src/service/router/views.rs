@@ -111,6 +111,7 @@ impl Service {
             missing_members: configuration.missing_members().cloned(),
             restart_wait: self.restart_gate.wait(),
             checking: configuration.is_checking(),
+            ignored_check_errors: self.configuration.ignored_check_errors(),
             first_check_errors: configuration.first_check_errors(),
             config_errors: self.config_errors(),
             new_pod_errors: configuration.new_pod_errors(&self.facts()),

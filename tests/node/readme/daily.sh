@@ -5,6 +5,8 @@ daily=docs/how-to/operate-a-project.md
 
 store_certificate() {
   expect 0 "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=web -keyout tls.key -out tls.crt"
+  # Another tool may have created the Secret, and own its fields.
+  k get secret web-tls &>/dev/null || expect 0 "kubectl create secret tls web-tls --cert tls.crt --key tls.key"
   run_commands $daily 3
 }
 # Returns whether the server has the latest certificate, and responds with a body.

@@ -165,7 +165,12 @@ impl UnreadyPod {
 
     /// Returns the reason as an escaped line. It is not a warning, because a good release also has unready Pods.
     pub(super) fn line(&self) -> String {
-        let line = format!("{} is not ready: {}", self.name, self.diagnosis.reason);
+        let state = match self.diagnosis.condition {
+            // The error can be minutes old, and precede its fix.
+            Condition::Exited(_) => "waits for the kubelet to restart it; its last error was",
+            _ => "is not ready",
+        };
+        let line = format!("{} {state}: {}", self.name, self.diagnosis.reason);
         printable::line(&line).into_owned()
     }
 
