@@ -40,10 +40,13 @@ PACKAGES = {
     "sysroot": (f"sysroot_linux-{os.uname().machine.removeprefix('x86_')}", "2.28"),
     "actionlint": ("actionlint", "1.7.12"),
     "cargo-deny": ("cargo-deny", "0.19.0"),
+    "cosign": ("cosign", "3.0.4"),
+    "gh": ("gh", "2.102.0"),
     "lychee": ("lychee", "0.23.0"),
     "mdbook": ("mdbook", "0.5.2"),
     "ruff": ("ruff", "0.16.9"),
     "shellcheck": ("shellcheck", "0.11.0"),
+    "skopeo": ("skopeo", "1.22.0"),
 }
 CONDA_CLIENT = "py-rattler==0.30.0"
 # The architectures that conda-forge builds these packages for.
@@ -136,18 +139,25 @@ def from_conda(program: str) -> Path | None:
         return None
 
 
+def from_go(package: str, version: str) -> Path:
+    """Compiles a Go package, and returns the path of its program."""
+    program = package.rpartition("/")[2]
+
+    def create(directory: Path) -> None:
+        print(f"compiling {program} {version} (first run only)", file=sys.stderr)
+        command = ["env", f"GOBIN={directory}", "go", "install", f"{package}@v{version}"]
+        run(command, "install Go, and check the network")
+
+    return cached(f"{program}-{version}", create) / program
+
+
 def from_source(program: str) -> Path:
     """Compiles a program, and returns its path."""
     version = PACKAGES[program][1]
-    if program in ("helm@4", "ruff", "rustc@macos", "shellcheck", "sysroot"):
+    if program in ("cosign", "gh", "helm@4", "ruff", "rustc@macos", "shellcheck", "skopeo", "sysroot"):
         raise InstallError("conda-forge has no package for this platform; use amd64 or arm64")
     if program == "actionlint":
-
-        def create(directory: Path) -> None:
-            package = f"github.com/rhysd/actionlint/cmd/actionlint@v{version}"
-            run(["env", f"GOBIN={directory}", "go", "install", package], "install Go, and check the network")
-
-        return cached(f"{program}-{version}", create) / program
+        return from_go("github.com/rhysd/actionlint/cmd/actionlint", version)
     if program in ("cargo-deny", "lychee", "mdbook"):
         command = [HERE / "cargo-install.sh", program, version]
     else:
@@ -178,8 +188,10 @@ def install(program: str) -> Path:
     """Returns the path of a program, and installs it if necessary."""
     if program == "schemathesis":
         return from_pypi(program, (HERE / "openapi/requirements.txt").read_text()) / program
+    if program == "krew":
+        return from_go("sigs.k8s.io/krew/cmd/krew", "0.4.3")
     if program not in PACKAGES:
-        raise InstallError(f"unknown program; expected one of {', '.join(PACKAGES)} or schemathesis")
+        raise InstallError(f"unknown program; expected one of {', '.join(PACKAGES)}, krew or schemathesis")
     kubernetes = os.environ.get("TEST_KUBERNETES") or "oldest"
     if kubernetes not in ("oldest", "newest"):
         raise InstallError(f'invalid TEST_KUBERNETES "{kubernetes}": expected oldest or newest')
