@@ -171,10 +171,7 @@ pub fn certificate() -> (String, String, Arc<ClientConfig>) {
     let certificate = params.self_signed(&key).expect("a certificate");
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).expect("a root");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("versions")
+    let config = ClientConfig::builder()
         .with_root_certificates(roots)
         .with_no_client_auth();
     (certificate.pem(), key.serialize_pem(), Arc::new(config))

@@ -26,20 +26,13 @@ impl Notifier {
         on_event: impl Fn(notify::Result<Event>) + Send + 'static,
     ) -> notify::Result<Notifier> {
         let (watch_set, watch_set_rx) = watch::channel(WatchSet::default());
-        // notify ignores a failure to start its thread, as at the process limit, and then panics, even in `drop`.
-        let _ = std::thread::Builder::new().spawn(|| ())?.join();
-        let mut watcher = notify::recommended_watcher(move |event: notify::Result<Event>| {
+        let watcher = notify::recommended_watcher(move |event: notify::Result<Event>| {
             let is_relevant = |event| watch_set_rx.borrow().matches(event);
             // An error may hide a change.
             if event.as_ref().map_or(true, is_relevant) {
                 on_event(event);
             }
         })?;
-        if let Err(error) = watcher.configure(notify::Config::default()) {
-            // The limit was reached just now. This leaks a descriptor, so the check above handles a lasting limit.
-            std::mem::forget(watcher);
-            return Err(error);
-        }
         Ok(Notifier { watcher, watch_set })
     }
 

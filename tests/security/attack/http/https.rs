@@ -27,10 +27,7 @@ fn certificate(dir: &TestDir) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let der = CertificateDer::from(certificate.der().to_vec());
     roots.add(der).expect("a root");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("versions")
+    let config = ClientConfig::builder()
         .with_root_certificates(roots)
         .with_no_client_auth();
     Arc::new(config)
