@@ -6,19 +6,23 @@ SHELL := /bin/bash
 unexport CARGO_TARGET_DIR
 # The Cargo profile of the static binary: `release` builds quickly, and `dist` is optimized.
 PROFILE := release
-# Link the C library statically so that the binary runs in an empty image. Remove local source paths from the binary.
 host := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
-binaries = target/$(host)/$(PROFILE)
+# The Rust target of the static binary, and its compiler. The scripts in release/ read the same variables.
+RUST_TARGET ?= $(host)
+TARGET_RUSTC ?= $(or $(RUSTC),rustc)
+linker := $(if $(filter-out $(host),$(RUST_TARGET)),-C linker=$(subst -unknown,,$(RUST_TARGET))-gcc)
+binaries = target/$(RUST_TARGET)/$(PROFILE)
 optimized := target/$(host)/dist/kubesup
 cargo_home := $(or $(CARGO_HOME),$(HOME)/.cargo)
-static := RUSTFLAGS="-C target-feature=+crt-static --remap-path-prefix=$(cargo_home)=/cargo --remap-path-prefix=$(CURDIR)=/src" cargo
-program := rustc --locked --package kubesup --target $(host) --bin kubesup
+# Link the C library statically so that the binary runs in an empty image. Remove local source paths from the binary.
+static := RUSTC="$(TARGET_RUSTC)" RUSTFLAGS="-C target-feature=+crt-static --remap-path-prefix=$(cargo_home)=/cargo --remap-path-prefix=$(CURDIR)=/src" cargo
+program := rustc --locked --package kubesup --target $(RUST_TARGET) --bin kubesup
 # Shrink the relocation table to a tenth of its size. This requires a linker and a C library from 2022 or later.
-linked := -- -C link-arg=-Wl,-z,pack-relative-relocs
+linked := -- $(linker) -C link-arg=-Wl,-z,pack-relative-relocs
 # Rust detects this function at run time. Without it, Rust forks the whole process for each hook.
 linked += -C link-arg=-Wl,--undefined=posix_spawn_file_actions_addchdir_np
 # Merge identical functions on the target where Rust links with LLD.
-ifeq ($(host),x86_64-unknown-linux-gnu)
+ifeq ($(RUST_TARGET),x86_64-unknown-linux-gnu)
 linked += -C link-arg=-Wl,--icf=all
 endif
 # Stops a target before it builds anything, if a prerequisite is missing.
@@ -34,11 +38,11 @@ other_tiers := make test, make test-exhaustive, make test-system, make soak
 rest_of_node := $(other_tiers), the rest of make test-node
 
 # No target is a file.
-.PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' $(MAKEFILE_LIST))
+.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))
 
 help:
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", seen++ ? "\n" : "", substr($$0, 5) } \
-	  /^[a-z-]+:.*## / { printf "  make %-23s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	  /^[a-z0-9-]+:.*## / { printf "  make %-23s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 ##@ Get started
 
@@ -137,6 +141,12 @@ soak: ## Run ten-minute tests, hundreds of rounds and larger models
 	@$(install) $(control_plane)
 	TEST_SOAK=1 cargo test --locked --workspace --profile baseline --no-fail-fast -- --include-ignored
 
+# The current time selects 20,000 seeds that no earlier run has used.
+simulate: SEEDS ?= $(shell date +%s00000..%s20000)
+simulate: ## Run the cluster simulation with new seeds [SEEDS=17] [SEEDS=0..5000]
+	TEST_SIMULATION_SEEDS=$(SEEDS) cargo test --locked --profile baseline --package kubesup-service --test simulation -- \
+	  --ignored --nocapture random::soak
+
 attack: tests := cargo test --locked --workspace --test capabilities -- --include-ignored attack::
 attack: build-optimized ## Send floods and hostile input over loopback, for a minute each
 	@$(require)
@@ -174,6 +184,25 @@ fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [P
 	@$(install) $(control_plane)
 	GOGC=100 KUBESUP_BINARY="$(CURDIR)/$(optimized)" $(bench) fleet -- $(or $(N),1000) $(PART)
 
+##@ Rehearse a release
+
+test-arm64: ## Cross-compile for arm64, and run the demo and the README under qemu [PROFILE=dist]
+	@$(require) utilities root debian go
+	tests/release/cross.sh make --no-print-directory demo-program build PROFILE=$(PROFILE)
+	tests/release/cross.sh tests/release/arm64.sh target/aarch64-unknown-linux-gnu/$(PROFILE)
+
+test-cgroup-v2: node-programs ## Run projects and OOM kills on a node with cgroup v2, in a qemu guest [SCENARIOS=single]
+	$(node) tests/release/cgroup-v2.sh $(SCENARIOS)
+
+test-dockerfile: ## Build the Dockerfile with buildah, and run the README with its images
+	@$(require) utilities root debian go
+	tests/release/dockerfile.sh target/dockerfile
+	tests/node/run.sh target/dockerfile tests/node/readme.sh example project
+
+test-publish: ## Publish a signed release to a registry on a real node, and install it [PROFILE=dist]
+	@$(require) utilities root debian go
+	tests/release/publish.sh $(PROFILE)
+
 ##@ Build and release
 
 build: ## Build the static binary: target/<host>/release/kubesup
@@ -182,17 +211,18 @@ build: ## Build the static binary: target/<host>/release/kubesup
 build-optimized: ## Build the smaller and faster binary of a release: target/<host>/dist/kubesup
 	@$(MAKE) --no-print-directory build PROFILE=dist
 
+release: PROFILE := dist
 release: ## Write a release to target/artifacts [REGISTRY=HOST] [REPOSITORY=NAME] [SOURCE_URL=URL]
 	@# The binary and the man pages name the default image. A change of the variable causes a rebuild, so set it only if needed.
-	$(if $(REGISTRY)$(REPOSITORY),. release/common.sh && KUBESUP_RELEASE_IMAGE="$$image") $(MAKE) --no-print-directory build manual-program PROFILE=dist
+	$(if $(REGISTRY)$(REPOSITORY),. release/common.sh && KUBESUP_RELEASE_IMAGE="$$image") $(MAKE) --no-print-directory build manual-program PROFILE=$(PROFILE)
 	rm -rf target/artifacts
-	release/make.sh target/$(host)/dist target/artifacts
+	release/make.sh $(binaries) target/artifacts
 
 # The static demo program.
 demo-program:
 	@# The demo needs only the standard library. Cargo would build all dev-dependencies first, so call rustc directly.
 	mkdir -p $(binaries)/examples
-	rustc --edition 2024 --target $(host) -C opt-level=s -C strip=symbols -C target-feature=+crt-static --remap-path-prefix=$(CURDIR)=/src \
+	"$(TARGET_RUSTC)" $(linker) --edition 2024 --target $(RUST_TARGET) -C opt-level=s -C strip=symbols -C target-feature=+crt-static --remap-path-prefix=$(CURDIR)=/src \
 	  -o $(binaries)/examples/demo examples/demo/demo.rs
 
 # The generator of completions and man pages.

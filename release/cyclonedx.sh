@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the software bill of materials (SBOM) of kubesup for this host. Installs cargo-cyclonedx if it is missing.
+# Prints the software bill of materials (SBOM) of kubesup for one target. Installs cargo-cyclonedx if it is missing.
 set -euo pipefail
 cd -P "$(dirname "${BASH_SOURCE[0]}")/.."
 . release/common.sh
@@ -11,7 +11,8 @@ cargo metadata --locked --format-version 1 >/dev/null
 name=sbom-$$
 trap 'find . -name target -prune -o -name "$name.json" -exec rm {} +' EXIT
 # A fixed timestamp and relative paths make the document reproducible.
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-0} "$cyclonedx" cyclonedx --format json --spec-version 1.5 --no-build-deps --override-filename "$name"
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-0} "$cyclonedx" cyclonedx --format json --spec-version 1.5 --no-build-deps \
+  --target "$target" --override-filename "$name"
 sbom=$(<"$name.json")
 # Cargo does not know about the C library, which is linked statically.
 glibc=$(glibc_version)

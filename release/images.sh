@@ -18,6 +18,7 @@ echo "$out/kubesup.tar $minimal"
 
 # The demo's hooks are shell scripts, so its image includes a static shell.
 busybox=$(release/busybox.sh)
+require_static "$busybox"
 files=(bin/kubesup="$binaries/kubesup":0755 bin/demo="$binaries/examples/demo":0755 bin/sh="$busybox":0755)
 for file in default.toml config hooks; do files+=("demo/$file=examples/demo/$file"); done
 demo=$(release/oci-archive.sh "$out/kubesup-demo.tar" "docker.io/library/kubesup-demo:latest" "$architecture" /bin/kubesup "${files[@]}")

@@ -3,7 +3,7 @@
 # Linux, the C library. Writes one directory for each component, and an index.
 #
 # Usage: release/licenses.sh OUT [TARGET]
-#   TARGET  Rust target of the binary [default: this machine's target]
+#   TARGET  Rust target of the binary [default: RUST_TARGET, or this machine's target]
 set -euo pipefail
 export LC_ALL=C
 mkdir -p "$1"
@@ -11,7 +11,8 @@ out=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . release/common.sh
 target=${2:-$target}
-rust=$(rustc --print sysroot)/share/doc/rust
+rustc=${TARGET_RUSTC:-rustc}
+docs=$("$rustc" --print sysroot)/share/doc
 
 # Copies the paths that exist, because each distribution has its own locations.
 copy_existing() { # COMPONENT PATH...
@@ -40,8 +41,9 @@ glibc $glibc: LGPL-2.1-or-later
 TEXT
   copy_existing glibc /usr/share/doc/libc6/copyright /usr/share/common-licenses/LGPL-2.1 /usr/share/licenses/glibc
 fi
-echo "rust $(rustc -V | cut -d' ' -f2): MIT OR Apache-2.0" >>"$out/README"
-copy_existing rust "$rust"/COPYRIGHT-library.html "$rust"/licenses/{Apache-2.0,MIT}.txt /usr/share/licenses/rust
+echo "rust $("$rustc" -V | cut -d' ' -f2): MIT OR Apache-2.0" >>"$out/README"
+copy_existing rust "$docs"/rust/COPYRIGHT-library.html "$docs"/rust/licenses/{Apache-2.0,MIT}.txt /usr/share/licenses/rust \
+  "$docs"/libstd-rust*-dev/copyright
 
 # Procedural macros and build scripts run in the compiler, so they are not in the binary.
 crates=$(cargo tree --locked --quiet --package kubesup --target "$target" --edges normal,no-proc-macro --prefix none \

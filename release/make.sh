@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the files of a release for this machine's architecture. docs/how-to/install.md lists the files.
+# Writes the files of a release for one architecture. docs/how-to/install.md lists the files.
 #
 # Usage: release/make.sh [--no-sbom] BINARIES OUT
 #   --no-sbom  omit the SBOM, whose generator takes minutes to install
@@ -8,6 +8,7 @@
 #
 # The image is named REGISTRY/REPOSITORY:VERSION. By default, REGISTRY is empty and REPOSITORY is kubesup.
 # SOURCE_URL is the web address of the source repository.
+# RUST_TARGET and TARGET_RUSTC are the target and the compiler of a cross-compiled binary.
 set -euo pipefail
 export LC_ALL=C
 umask 022

@@ -4,6 +4,7 @@
 #   tests/node/run.sh BINARIES [COMMAND...]
 #
 # BINARIES is a directory with the static executables kubesup and examples/demo, and with examples/manual.
+# If it has the images kubesup.tar and kubesup-demo.tar, the node uses them instead of packing a release.
 # If you pass COMMAND, the script runs only that command, on a node with the images loaded. NODE_COUNT sets the
 # number of nodes for that command.
 set -euo pipefail
@@ -69,16 +70,21 @@ if [ "${2:-}" -ef "$here/compare/failover.py" ]; then
   assert_no_leaks "$2"
   exit 0
 fi
-"$root/release/images.sh" "$binaries" "$images"
-# Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
-artifacts=$images/target/artifacts
-REGISTRY='' REPOSITORY='' "$root/release/make.sh" --no-sbom "$binaries" "$artifacts"
-cp "$artifacts"/kubesup-*.oci.tar "$images/kubesup.tar"
-# Run the page's commands that install the binary, in a temporary home directory.
-sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\1/p" "$root/docs/how-to/install.md" |
-  (cd "$images" && HOME=$images bash -e)
-export NODE_KUBESUP=$images/.local/bin/kubesup
-"$images/.local/bin/kubectl-kubesup" --version
+if [ -e "$binaries/kubesup.tar" ]; then
+  cp "$binaries"/kubesup{,-demo}.tar "$images"
+  export NODE_KUBESUP=$binaries/kubesup
+else
+  "$root/release/images.sh" "$binaries" "$images"
+  # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
+  artifacts=$images/target/artifacts
+  REGISTRY='' REPOSITORY='' "$root/release/make.sh" --no-sbom "$binaries" "$artifacts"
+  cp "$artifacts"/kubesup-*.oci.tar "$images/kubesup.tar"
+  # Run the page's commands that install the binary, in a temporary home directory.
+  sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\1/p" "$root/docs/how-to/install.md" |
+    (cd "$images" && HOME=$images bash -e)
+  export NODE_KUBESUP=$images/.local/bin/kubesup
+  "$images/.local/bin/kubectl-kubesup" --version
+fi
 # The target image of the rollout differs only by an environment variable.
 "$root/release/oci-archive.sh" "$images/next.tar" docker.io/library/kubesup-demo:next "$(dpkg --print-architecture)" /bin/kubesup --env DEMO=next \
   bin/kubesup="$binaries/kubesup":0755 bin/demo="$binaries/examples/demo":0755 bin/sh="$busybox":0755 \
@@ -153,6 +159,10 @@ if [ $# -gt 1 ]; then
   elif [ "$1" -ef "$here/readme.sh" ]; then
     prepare_readme
     NODE_IMAGES=$readme_images
+  elif [ "$1" -ef "$here/../release/cgroup-v2.sh" ]; then
+    prepare_stock nginx
+    NODE_KERNEL=$("$here/kernel.sh")
+    export NODE_KERNEL NODE_IMAGES="$images/kubesup.tar $stock_images"
   elif [ "$1" -ef "$here/stock.sh" ]; then
     prepare_stock "${@:2}"
     NODE_IMAGES="$images/kubesup.tar $stock_images"

@@ -128,6 +128,25 @@ fn archive_and_image_contain_third_party_licenses() {
     shell(&dir, "grep -rqi 'Lesser General Public' licenses/glibc");
 }
 
+#[test]
+#[ignore = "needs bash: run make test"]
+fn release_rejects_dynamic_and_foreign_binaries() {
+    let dir = TestDir::new();
+    shell(&dir, "mkdir bin; cp \"$BASH\" bin/kubesup");
+    for (machine, architecture) in [("x86_64", "amd64"), ("aarch64", "arm64")] {
+        let script = format!(
+            "! RUST_TARGET={machine}-unknown-linux-gnu \"$1/release/make.sh\" --no-sbom bin out 2>&1"
+        );
+        let expected = if machine == std::env::consts::ARCH {
+            "it is not static".to_owned()
+        } else {
+            format!("it is not an {architecture} program")
+        };
+        let error = shell(&dir, &script);
+        assert!(error.contains(&expected), "{error}");
+    }
+}
+
 /// Returns the dotted names of the values. A table without entries is one value.
 fn value_names(prefix: &str, values: &Value) -> Vec<String> {
     let Some(table) = values.as_object().filter(|table| !table.is_empty()) else {
