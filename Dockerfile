@@ -2,7 +2,10 @@
 # To add kubesup to your own image:
 #
 #   COPY --from=kubesup /bin/kubesup /bin/kubesup
-FROM docker.io/library/rust:1-bookworm AS build
+#
+# RUST_IMAGE must be a Debian image with Rust, GNU Make, a C compiler and the static C library.
+ARG RUST_IMAGE=docker.io/library/rust:1-bookworm
+FROM ${RUST_IMAGE} AS build
 WORKDIR /src
 COPY . .
 RUN make build demo-program && \

@@ -101,6 +101,10 @@ fn build(file: &Path, dir: &Path, target: Option<&str>, images: &BTreeMap<String
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let place = format!("{}: {line}", file.display());
+        // An argument before the first stage can only name a base image.
+        if words[0] == "ARG" && stages.is_empty() {
+            continue;
+        }
         if words[0] == "FROM" {
             if target.is_some() && stages.last().map(|stage| &*stage.name) == target {
                 break;
