@@ -146,6 +146,9 @@ impl Access {
     /// and retries throttled requests. `Client::try_from` is similar, but resolves names with the C library.
     pub(super) fn plain(self) -> Result<Client, ClientError> {
         let Access { config, origin } = self;
+        // Fails only if a provider is already installed, and ring is the only provider in the binary.
+        #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+        let _already_installed = rustls::crypto::ring::default_provider().install_default();
         let failed = |error: kube::Error| ClientError::Tls {
             server: authority(&config),
             origin: origin.clone(),
@@ -314,6 +317,9 @@ pub struct Connection {
 pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, ClientError> {
     let Access { mut config, origin } = access;
     let server = authority(&config);
+    // Fails only if a provider is already installed, and ring is the only provider in the binary.
+    #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+    let _already_installed = rustls::crypto::ring::default_provider().install_default();
     if config.cluster_url.scheme() != Some(&Scheme::HTTPS) || config.accept_invalid_certs {
         // No roots are needed without certificate verification.
         config.root_cert.get_or_insert_default();

@@ -121,11 +121,15 @@ fn read(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
     let key = PrivateKeyDer::from_pem_slice(&content(&files.key)?)
         .map_err(|error| file_error(&files.key, &error))?;
     let certificates = certificates(&files.certs)?;
+    #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
     let rejected = |path: &Path| {
         let path = path.to_owned();
         move |source| TlsError::Rejected { path, source }
     };
-    let builder = ServerConfig::builder();
+    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
+        .with_safe_default_protocol_versions()
+        .map_err(rejected(&files.certs))?;
     let builder = match &files.ca_certs {
         None => builder.with_no_client_auth(),
         Some(path) => {
@@ -133,7 +137,7 @@ fn read(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
             for certificate in self::certificates(path)? {
                 roots.add(certificate).map_err(rejected(path))?;
             }
-            let verifier = WebPkiClientVerifier::builder(Arc::new(roots))
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
                 .build()
                 .map_err(|error| file_error(path, &error))?;
             builder.with_client_cert_verifier(verifier)

@@ -171,7 +171,11 @@ pub fn certificate() -> (String, String, Arc<ClientConfig>) {
     let certificate = params.self_signed(&key).expect("a certificate");
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).expect("a root");
-    let config = ClientConfig::builder()
+    #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("versions")
         .with_root_certificates(roots)
         .with_no_client_auth();
     (certificate.pem(), key.serialize_pem(), Arc::new(config))

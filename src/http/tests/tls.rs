@@ -70,7 +70,12 @@ impl Https {
         let mut roots = RootCertStore::empty();
         let root = CertificateDer::from_pem_slice(self.authority.pem().as_bytes());
         roots.add(root.expect("a certificate")).expect("a root");
-        let builder = ClientConfig::builder().with_root_certificates(roots);
+        #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("versions")
+            .with_root_certificates(roots);
         match certificate {
             None => builder.with_no_client_auth(),
             Some(name) => {

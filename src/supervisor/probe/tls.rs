@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio::net::TcpStream;
@@ -20,9 +20,12 @@ pub(super) async fn connect(
     stream: TcpStream,
     address: IpAddr,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let builder = ClientConfig::builder();
-    let verifier = AnyCertificate(builder.crypto_provider().signature_verification_algorithms);
-    let config = builder
+    #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+    let provider = Arc::new(crypto::ring::default_provider());
+    let verifier = AnyCertificate(provider.signature_verification_algorithms);
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();

@@ -27,7 +27,11 @@ fn certificate(dir: &TestDir) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let der = CertificateDer::from(certificate.der().to_vec());
     roots.add(der).expect("a root");
-    let config = ClientConfig::builder()
+    #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("versions")
         .with_root_certificates(roots)
         .with_no_client_auth();
     Arc::new(config)
