@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Defines the functions that start the components of a node. node.sh and power.sh set `work` to the node's directory.
+# Defines the functions that start the components of a node. The sourcing script sets `work` to the node's directory.
 
 start() { # NAME COMMAND...
   local name=$1
@@ -103,7 +103,7 @@ set_cpu_weight() { # CGROUP MULTIPLE of the default weight
   fi
 }
 
-start_kubelet() { # NAME ADDRESS
+start_kubelet() { # NAME ADDRESS [FLAG...]
   local cgroup=$NODE_CGROUP${1#node}
   create_cgroup "$cgroup"
   cat >"$work/conf/kubelet.yaml" <<CONFIG
@@ -127,7 +127,7 @@ resolvConf: ""
 podLogsDir: $work/logs/pods
 CONFIG
   start kubelet "$NODE_ASSETS/kubelet" --config="$work/conf/kubelet.yaml" --kubeconfig="$KUBECONFIG" --root-dir="$work/kubelet" \
-    --hostname-override="$1" --node-ip="$2" --cert-dir="$work/conf/kubelet-pki"
+    --hostname-override="$1" --node-ip="$2" --cert-dir="$work/conf/kubelet-pki" "${@:3}"
 }
 
 start_proxy() { # NAME SYNC_PERIOD

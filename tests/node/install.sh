@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Installs the missing Debian packages that a test node requires.
+# Installs the missing Debian packages that a test node requires. Each argument adds a PROGRAM:PACKAGE.
 set -euo pipefail
 packages=()
 for pair in runc:runc iptables:iptables conntrack:conntrack ip:iproute2 mkfs.ext4:e2fsprogs curl:curl openssl:openssl \
-  dnsmasq:dnsmasq-base python3:python3; do
+  dnsmasq:dnsmasq-base python3:python3 "$@"; do
   command -v "${pair%%:*}" >/dev/null || packages+=("${pair#*:}")
 done
 [ -x /usr/lib/cni/bridge ] || packages+=(containernetworking-plugins)

@@ -6,6 +6,7 @@
 #
 # By default, a single node shares its namespaces with the control plane and the command. If NODE_COUNT is from 2 to 9,
 # power.sh starts each node in its own namespaces. The command runs with the control plane, and can reach Pods and Services.
+# If NODE_KERNEL is set, guest.sh runs a single node in a virtual machine instead.
 #
 # The cluster runs in separate mount, network and PID namespaces, so the kernel removes its mounts, links, iptables rules
 # and processes on any exit. The script cleans up the rest: cgroups, the kubelet's sysctls and the work directory.
@@ -83,7 +84,7 @@ prepare_namespaces
 mkdir "$work"/{etcd,containerd,volumes}
 # overlayfs cannot store the writable layer of a container.
 if [ "$(stat -f -c %T "$work")" = overlayfs ]; then mount -t tmpfs tmpfs "$work/containerd"; fi
-if [ "$NODE_COUNT" = 1 ]; then
+if [ "$NODE_COUNT" = 1 ] && [ -z "${NODE_KERNEL:-}" ]; then
   ip link add node0 type veth peer name node1
   ip link set node1 up
 else
@@ -129,7 +130,13 @@ PATH=$NODE_CONTAINERD:$PATH
 echo 'int pause(void); int main(void) { for (;;) pause(); }' >"$work/conf/pause.c"
 cc -static -Os -o "$work/conf/pause" "$work/conf/pause.c"
 "$here/../../release/oci-archive.sh" "$work/conf/pause.tar" docker.io/library/pause:node "$(dpkg --print-architecture)" /pause pause="$work/conf/pause":0755 >/dev/null
-if [ "$NODE_COUNT" = 1 ]; then
+if [ -n "${NODE_KERNEL:-}" ]; then
+  names=(node-1)
+  ip route add 10.244.1.0/24 via 192.168.199.11
+  start guest "$here/guest.sh"
+  await "the guest has started its kubelet" 300 test -s "$work/logs/kubelet.log"
+  start_proxy node-1 30s
+elif [ "$NODE_COUNT" = 1 ]; then
   names=(node)
   start_containerd node 10.244.0 true
   start_kubelet node 192.168.199.1
