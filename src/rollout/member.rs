@@ -242,6 +242,28 @@ impl Member {
         handover
     }
 
+    /// Returns the handover that applies instead while the check tests this revision, if the revision is a new edit.
+    ///
+    /// With cgroup v2, a check that exceeds the memory limit kills the container, and would kill each later one too.
+    pub fn handover_during_check(&self, revision: ConfigMapRevisionId) -> Option<Handover> {
+        if self.written() == Some(revision) || self.has_copy_of(revision) {
+            return None;
+        }
+        if self.is_alone() {
+            return self.can_return_from(revision).then(|| Handover {
+                failed: Some((revision, Cause::Exit)),
+                expiries: self.retries.expiries,
+                ..Handover::default()
+            });
+        }
+        // A member that has been healthy records the attempt in its row.
+        let is_start = self.history == ContainerHistory::New && self.group()?.stable != revision;
+        is_start.then(|| Handover {
+            unproven_start: Some(revision),
+            ..Handover::default()
+        })
+    }
+
     /// Returns the last known state of the group, unless it describes other ConfigMaps.
     pub fn group(&self) -> Option<&Group> {
         let group = self.client.state().group.as_ref();

@@ -140,6 +140,12 @@ impl Rollout {
         (handover != Handover::default()).then_some(handover)
     }
 
+    /// See [`Member::handover_during_check`].
+    pub(super) fn handover_during_check(&self, configuration: &Configuration) -> Option<Handover> {
+        let revision = configuration.revision_in_check()?;
+        self.member()?.handover_during_check(revision)
+    }
+
     /// See [`Grant::caches_only_own_copy`].
     pub(super) fn caches_only_own_copy(&self) -> bool {
         self.grant.caches_only_own_copy

@@ -105,8 +105,7 @@ impl CacheWriter {
         if self.cache.is_none() {
             return;
         }
-        // Until the first render, the record of the previous container is the only one.
-        if service.current().is_some() {
+        if service.replaces_handover() {
             self.handover = service.handover();
             self.record();
         }

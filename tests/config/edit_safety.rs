@@ -546,3 +546,44 @@ fn status_fails_while_latest_revision_is_not_usable() {
     let history = kubesup.run_subcommand(&["history"]).stdout;
     assert!(history.contains("restart (failed): ConfigMap"), "{history}");
 }
+
+/// With cgroup v2, a check that exceeds the memory limit kills the whole container.
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn check_that_kills_container_fails_edit() {
+    let package = greeter();
+    // kubesup writes its record concurrently with the check.
+    package.write(
+        "hooks/check",
+        "#!/bin/sh\n{{#if cfg.record}}\n\
+         for i in $(seq 40); do [ -e {{cfg.record}} ] || sleep 0.1; done; kill -KILL $PPID {{cfg.program}}\n{{/if}}\n",
+    );
+    for is_running in [true, false] {
+        let namespace =
+            namespace(json!({"kubesup.dev/config": CONFIG, "kubesup.dev/stability-window": "1s"}));
+        let builder = || with_cache(&namespace, kubesup(&namespace, &package));
+        // A graceful shutdown completes the cache.
+        let mut first = start(builder(), "v1");
+        wait_stage(&first, "v1", "stable");
+        first.signal(TERM);
+        first.wait_exit();
+
+        let mut data = json!({"greeting": "v2", "record": first.file("../../cache/handover")});
+        let next = builder().root(first.into_root());
+        let mut second = if is_running {
+            let second = start(next, "v1");
+            data["program"] = json!(second.main_pid().to_string());
+            namespace.config_map(CONFIG, data);
+            second
+        } else {
+            namespace.config_map(CONFIG, data);
+            next.spawn()
+        };
+        assert!(second.exits_within(WAIT_TIMEOUT), "{}", second.log());
+
+        let third = start(builder().root(second.into_root()), "v1");
+        third.wait_readyz("failed in a previous container");
+        edit(&namespace, "v3");
+        third.wait_printed("v1\nv3\n");
+    }
+}

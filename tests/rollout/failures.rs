@@ -311,3 +311,31 @@ fn leader_fails_over_while_canary_tries_bad_edit() {
     group.edit("new");
     group.settle("Complete", "new");
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn first_check_that_kills_container_falls_back() {
+    let mut group = Group::empty();
+    group.reads_cache = true;
+    let mut group = group.with_members(1);
+    // The edit arrives between two containers, so the rollout state records no attempt.
+    let container = group.pods.get_mut(&0).and_then(|pod| pod.1.as_mut());
+    let container = container.expect("a container");
+    container.signal(15);
+    container.wait_exit();
+    group.set_patterns("hold", &["check large *"]);
+    group.edit("large");
+    group.restart(0);
+    group.hold("check large *", "large");
+    let record = group.kubesup(0).file("../../cache/handover");
+    let edit = group.latest.clone();
+    group.until(
+        "the container records the edit",
+        |_| std::fs::read_to_string(&record).unwrap_or_default(),
+        |record| record.contains(&edit),
+    );
+    assert_eq!(group.journal(0), ["old"]);
+
+    group.restart(0);
+    group.expect_journal(0, &["old", "old"]);
+}

@@ -28,8 +28,8 @@ impl Member {
     pub(super) fn fail(&mut self, now: Duration) -> bool {
         if let Some((revision, cause)) = self.interrupted.take() {
             let reason = match &self.local.exit_cause {
-                Some(cause) => format!("the container exited during or after the reload; {cause}"),
-                None => "the container exited during or after the reload".to_owned(),
+                Some(cause) => format!("the container exited while it tested the edit; {cause}"),
+                None => "the container exited while it tested the edit".to_owned(),
             };
             self.remember(revision, cause, &reason);
         }

@@ -246,6 +246,11 @@ impl Configuration {
         self.updater.written().map(|update| &update.revision)
     }
 
+    /// Returns the ConfigMaps that the check is testing.
+    pub(crate) fn revision_in_check(&self) -> Option<ConfigMapRevisionId> {
+        Some(self.updater.checking()?.revision.config_maps.id())
+    }
+
     /// Returns the own copy, which comes from the cache until this container has its own.
     pub(crate) fn own_copy(&self) -> Option<&Arc<Inputs>> {
         self.revisions.own_copy_inputs()

@@ -207,13 +207,24 @@ impl Service {
         })
     }
 
+    /// Returns whether [`Service::handover`] replaces the record of the previous container, because this container has
+    /// rendered files or is checking an edit.
+    pub fn replaces_handover(&self) -> bool {
+        let during_check = self.rollout.handover_during_check(&self.configuration);
+        self.current().is_some() || during_check.is_some()
+    }
+
     /// Returns the record that the next container needs if this container exits now.
     pub fn handover(&self) -> Option<HandoverRecord> {
         if self.configuration.is_task(self.observer.observed()) {
             return None;
         }
+        let handover = match self.rollout.handover_during_check(&self.configuration) {
+            Some(handover) if !self.is_ending() => handover,
+            _ => self.rollout.handover(self.is_ending())?,
+        };
         Some(HandoverRecord {
-            handover: self.rollout.handover(self.is_ending())?,
+            handover,
             pod: self.observer.observed().pod.as_ref()?.uid.clone(),
             image: self.configuration.image().to_owned(),
         })

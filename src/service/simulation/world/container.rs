@@ -54,7 +54,7 @@ impl Cache {
 
     fn update(&mut self, service: &Service, now: Duration) {
         self.write_if_due(now);
-        if service.current().is_some() {
+        if service.replaces_handover() {
             self.handover = service.handover();
         }
         let latest = self.pending.as_ref().or(self.written.as_ref());
