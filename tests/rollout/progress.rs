@@ -1,6 +1,6 @@
 //! Tests that normal progress reads as normal, and that a failure names its real cause.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::assert_outcome;
 use super::group::Group;
@@ -108,4 +108,48 @@ fn canary_that_kubelet_stops_names_liveness_probe() {
     group.restart(canary);
     group.settle("Failed", "old");
     assert_outcome(&group.command(&["status"]), 1, "its liveness probe failed");
+}
+
+/// Returns the status of a Pod whose container has this state after an OOM kill.
+fn after_oom_kill(state: &Value) -> Value {
+    json!({"containerStatuses": [{
+        "name": "demo", "image": "demo", "imageID": "", "ready": false, "restartCount": 1, "state": state,
+        "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled"}},
+    }]})
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn oom_killed_release_names_cause() {
+    let mut group = Group::new(1);
+    group.fail(&["* demo-1"]);
+    group.deploy(1);
+    group.create_pod(1);
+    group.report_updated(1);
+    let status = after_oom_kill(&json!({"waiting": {"reason": "CrashLoopBackOff"}}));
+    group.namespace.status("demo-1", status);
+    wait_until(
+        "the command names the cause",
+        || group.command(&["status"]).stdout,
+        |status| status.contains("container demo was OOM-killed"),
+    );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn oom_killed_canary_names_cause_unless_status_is_stale() {
+    // The first time stands for the start of the next container, which the test cannot predict.
+    for (started_at, is_current) in [
+        ("2200-01-01T00:00:00Z", true),
+        ("2020-01-01T00:00:00Z", false),
+    ] {
+        let mut group = Group::new(2);
+        let canary = group.hold("health-check new *", "new");
+        let status = after_oom_kill(&json!({"running": {"startedAt": started_at}}));
+        group.namespace.status(&format!("demo-{canary}"), status);
+        group.restart(canary);
+        group.expect_status("the container exited");
+        let status = group.command(&["status"]).stdout;
+        assert_eq!(status.contains("it was OOM-killed"), is_current, "{status}");
+    }
 }

@@ -1,6 +1,6 @@
 //! Handles the rules that apply only before the first start: binds, `min-members`, the leader and the first check.
 
-use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus};
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus};
 use kubesup_lifecycle::Lifecycle;
 use kubesup_render::package::{BasePackage, binds};
 use kubesup_settings::{BindingMode, Hook, Settings};
@@ -173,6 +173,17 @@ fn container_status<'a>(facts: &Facts<'a>) -> Option<&'a ContainerStatus> {
     kubesup_state::pod::container_status(pod, &state.pod.container.name)
 }
 
+/// Returns whether the state describes a container that started together with this process. Both use the node's clock.
+fn is_this_container(state: &ContainerState, facts: &Facts<'_>) -> bool {
+    let Some(started) = state.running.as_ref().and_then(|it| it.started_at.as_ref()) else {
+        return false;
+    };
+    let started = u64::try_from(started.0.as_second()).unwrap_or_default();
+    let age = facts.clocks.lifecycle.wall.saturating_sub(started);
+    // Allow one second for rounding, and one for loading the executable.
+    age <= facts.now().as_secs() + 2
+}
+
 fn is_oom_kill(ended: &ContainerStateTerminated) -> bool {
     ended.reason.as_deref() == Some("OOMKilled")
 }
@@ -186,7 +197,7 @@ pub(crate) fn exit_cause(facts: &Facts<'_>, was_stopping: bool) -> Option<String
     let ended = container_status(facts).and_then(|own| {
         let state = own.state.as_ref()?;
         // The status can still show the previous container as running, and `lastState` is then an even earlier exit.
-        let latest = if state.waiting.is_some() {
+        let latest = if state.waiting.is_some() || is_this_container(state, facts) {
             own.last_state.as_ref()?
         } else {
             state

@@ -125,12 +125,17 @@ impl Diagnosis {
             let exit = history.find_map(|state| state.terminated.as_ref())?;
             let (name, code) = (&container.name, exit.exit_code);
             let message = exit.message.as_deref().and_then(|it| it.lines().next());
+            let reason = match message {
+                Some(message) => message.to_owned(),
+                // With cgroup v2, the kernel also kills kubesup, which then writes no message.
+                None if exit.reason.as_deref() == Some("OOMKilled") => {
+                    format!("container {name} was OOM-killed; check its memory limit")
+                }
+                None => format!("container {name} exited with status {code}"),
+            };
             let diagnosis = Diagnosis {
                 condition: Condition::Exited(container.restart_count),
-                reason: message.map_or_else(
-                    || format!("container {name} exited with status {code}"),
-                    str::to_owned,
-                ),
+                reason,
                 output: Vec::new(),
             };
             Some((name.as_str(), diagnosis))
