@@ -11,7 +11,9 @@ use crate::{
     SecretsId, TemplateHash, TemplateId, Workload, WorkloadRef,
 };
 
-/// The version of the JSON format.
+/// The version of the JSON format. Every release must still read the states in `tests/samples`.
+///
+/// Prefer a new field with a default to a new version, which the previous release's Pods cannot read during an upgrade.
 const VERSION: u64 = 5;
 
 /// The content of the state annotation.
@@ -274,8 +276,6 @@ impl RolloutState {
         let unreadable = |cause: &str| StateError::Unreadable(cause.to_owned());
         match document.get("version").and_then(Value::as_u64) {
             Some(VERSION) => {}
-            // The members rebuild the state of an older release from their own copies.
-            Some(1..VERSION) => return Ok(RolloutState::default()),
             Some(version) if version > VERSION => return Err(StateError::Newer(version)),
             _ => return Err(unreadable("the version is missing or invalid")),
         }

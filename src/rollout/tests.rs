@@ -1,6 +1,7 @@
 //! Provides the values that the tests share.
 
 mod formats;
+mod samples;
 
 use std::time::Duration;
 

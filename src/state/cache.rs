@@ -1,7 +1,7 @@
 //! Serializes the cached state for an offline start.
 //!
-//! The format is a version line, the JSON content, and a SHA-256 checksum of both. Data that is corrupt or from another
-//! version is rejected.
+//! The format is a version line, the JSON content, and a SHA-256 checksum of both. Data that is corrupt or has another
+//! format is rejected.
 
 use std::io::{self, BufWriter, Write};
 use std::net::IpAddr;
@@ -62,7 +62,7 @@ impl CachedState {
 /// The reason why the cached state cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum CacheError {
-    /// Another kubesup version wrote the cache and may use a different format.
+    /// Another kubesup version wrote the cache in a different format.
     #[error("the cache was written by another version of kubesup")]
     Version,
     /// The data was truncated or modified.
@@ -76,8 +76,8 @@ pub enum CacheError {
     Pod,
 }
 
-/// The first line. It includes the crate version, because the format depends on the crate's types.
-pub(crate) const HEADER: &str = concat!("kubesup ", env!("CARGO_PKG_VERSION"), " state 7\n");
+/// The first line, with the version of the format. Every release must still read the caches in `tests/samples`.
+pub(crate) const HEADER: &str = "kubesup state 7\n";
 
 /// The length of the checksum line: 64 hex digits and a newline.
 const CHECKSUM_LINE_BYTES: usize = 65;

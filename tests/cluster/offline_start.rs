@@ -1,5 +1,7 @@
 //! Tests container restarts while the API server is unreachable, or after a configuration that makes the program fail.
 
+mod upgrade;
+
 use std::path::Path;
 use std::time::Duration;
 

@@ -62,13 +62,15 @@ fn damaged_state_delays_edits_until_reset() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn previous_format_is_rebuilt_without_disturbance() {
+fn unreleased_format_is_reported_and_reset_without_disturbance() {
     let mut group = Group::new(2);
     let annotation = json!({"version": 3, "group": {"stage": "delivered", "snapshotSize": 1}});
     group.merge(json!({
                 "metadata": {"annotations": {ANNOTATION: annotation.to_string()}},
                 "binaryData": {"snapshot-0123456789ab": "AA=="},
     }));
+    group.expect_error(0, "the version is missing or invalid");
+    group.set_annotation(&Value::Null);
     let key = format!("stored-copy-{}", group.latest);
     group.until(
         "the new stored copy",

@@ -8,6 +8,7 @@ mod invalid_state;
 mod output;
 mod progress;
 mod success;
+mod upgrade;
 
 use group::{Group, STATE};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};

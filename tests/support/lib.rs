@@ -30,6 +30,7 @@ pub mod pid1;
 pub mod pipe_reader;
 pub mod port;
 pub mod rbac;
+pub mod samples;
 pub mod tcp_proxy;
 pub mod timing;
 pub mod tools;

@@ -114,9 +114,8 @@ fn state_round_trips_and_rejects_invalid_input() {
         parse(&text.replace("false", "true")),
         Err(StateError::Edited)
     );
-    assert_eq!(parse(r#"{"version":3}"#), Ok(RolloutState::default()));
     assert_eq!(parse(r#"{"version":6}"#), Err(StateError::Newer(6)));
-    for text in ["{", "[]", "{}", r#"{"version":"1"}"#] {
+    for text in ["{", "[]", "{}", r#"{"version":"1"}"#, r#"{"version":3}"#] {
         assert!(matches!(parse(text), Err(StateError::Unreadable(_))));
     }
 }

@@ -22,7 +22,11 @@ pub const EXPIRED: &str = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n
 pub fn start(server: &ApiServer, response: &'static str) -> ProxyAddress {
     let certificates = CertificateDer::pem_file_iter(server.authority()).expect("a file");
     let key = PrivateKeyDer::from_pem_file(server.authority().with_extension("key"));
-    let tls = ServerConfig::builder()
+    #[expect(deprecated, reason = "see rustls in Cargo.toml")]
+    let provider = rustls::crypto::ring::default_provider();
+    let tls = ServerConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .expect("TLS versions")
         .with_no_client_auth()
         .with_single_cert(certificates.flatten().collect(), key.expect("a key"));
     let tls = Arc::new(tls.expect("the key matches the certificate"));

@@ -1,0 +1,132 @@
+//! Tests that every field and variant of version 0.1.0 keeps its meaning. See `tests/samples/README.md`.
+
+use serde_json::{Value, json};
+
+use super::{SETTINGS, config_maps};
+use crate::id::Digest;
+use crate::*;
+
+const SAMPLES: &str = include_str!("../../../tests/samples/0.1.0/variants.jsonl");
+
+/// Returns the variant for a line of the samples.
+fn pick<T: Clone>(line: usize, variants: &[T]) -> T {
+    variants[line % variants.len()].clone()
+}
+
+fn row(line: usize) -> Row {
+    use Evidence::{FailedStart, NoCheck, NoCheckOrReload, NoInstall, NoReload, Tested, Unneeded};
+    use Load::{Loaded, Rejected, Unconfirmed};
+    use Outcome::{Applied, Broken, Signaled};
+    let revision = config_maps("web", "new").id();
+    let evidence = [
+        Unneeded,
+        NoCheck,
+        NoReload,
+        NoCheckOrReload,
+        NoInstall,
+        FailedStart,
+        Tested,
+    ];
+    let secret = [("key".to_owned(), "value".into())].into();
+    Row {
+        revision,
+        slot: pick(line, &[None, Some(Slot::Reload), Some(Slot::Restart)]),
+        outcome: pick(line, &[Outcome::Pending, Signaled, Applied, Broken]),
+        evidence: evidence.get(line).copied(),
+        is_unchanged: line == 1,
+        secrets: SecretsId::of(&["tls".into()], [("uid", &secret)]),
+        load: pick(
+            line,
+            &[Load::Pending, Loaded, Unconfirmed, Rejected(revision)],
+        ),
+        role: [Role::Follower, Role::Leader, Role::FailedLeader]
+            .get(line)
+            .copied(),
+        is_fallback: line == 2,
+        exit_fails: line == 3,
+        template: Some(TemplateId::of("template")),
+        template_hash: Some(TemplateHash::of("label")),
+        settings: RolloutSettings {
+            max_unavailable: pick(
+                line,
+                &[MaxUnavailable::Count(2), MaxUnavailable::Percent(25)],
+            ),
+            ..SETTINGS
+        },
+    }
+}
+
+fn state(line: usize, stage: Stage) -> RolloutState {
+    use WorkloadKind::{DaemonSet, Deployment, StatefulSet};
+    let pod = PodId::of("01234567-89ab");
+    let rejection = Rejection {
+        reason: "the check failed".into(),
+        is_final: line == 4,
+    };
+    let mut group = Group {
+        workload: Some(WorkloadRef {
+            kind: pick(line, &[Deployment, StatefulSet, DaemonSet]),
+            name: "web".into(),
+        }),
+        template: Some(TemplateId::of("template")),
+        config_maps: vec!["web".into()],
+        secrets: vec!["tls".into()],
+        stable: config_maps("web", "old").id(),
+        stable_template: Some(StableTemplate {
+            hash: TemplateHash::of("old label"),
+            id: TemplateId::of("old template"),
+        }),
+        stable_context: None,
+        previous: None,
+        stored_size: Some(10),
+        target: config_maps("web", "new").id(),
+        stage,
+        canary: Some(Canary {
+            pod,
+            was_down: line == 5,
+        }),
+        is_release: line == 6,
+        secret_floor: Some(2),
+        rejection: Some((pod, rejection)),
+        warnings: vec!["a warning".into()],
+        rows: [(pod, row(line))].into(),
+    };
+    group.stable_context = group.context();
+    group.previous = Some(config_maps("web", "older").id()).zip(group.context());
+    RolloutState::new(Some(group))
+}
+
+#[test]
+fn variants_in_samples_keep_their_meaning() {
+    let stages = [
+        Stage::Canary,
+        Stage::Repairing,
+        Stage::Proven,
+        Stage::Unconfirmed,
+        Stage::Promoted,
+    ];
+    let failures = [Cause::Rejected, Cause::Reload, Cause::Exit, Cause::Health].map(|cause| {
+        Stage::Failed(Failure {
+            pod: "web-0".into(),
+            reason: "a reason".into(),
+            cause,
+        })
+    });
+    for (line, stage) in stages.into_iter().chain(failures).enumerate() {
+        let parsed = RolloutState::parse(SAMPLES.lines().nth(line));
+        assert_eq!(parsed, Ok(state(line, stage)), "line {}", line + 1);
+    }
+}
+
+#[test]
+fn fields_of_later_version_are_ignored() {
+    let expected = state(0, Stage::Canary);
+    let mut document: Value = serde_json::from_str(&expected.to_json()).unwrap();
+    document["group"]["later"] = json!(1);
+    document["group"]["rows"][0]["row"]["later"] = json!(1);
+    document["checksum"] = json!(Digest::of([document["group"].to_string()]));
+    assert_eq!(
+        RolloutState::parse(Some(&document.to_string())),
+        Ok(expected)
+    );
+}
