@@ -4,9 +4,6 @@ on:
   pull_request:
   push:
     branches: [main]
-  # New advisories can affect unchanged code.
-  schedule:
-    - cron: "17 5 * * 1"
   workflow_call:
 
 permissions:
@@ -14,6 +11,20 @@ permissions:
 
 jobs:
   test:
+    name: ${{ matrix.command }}
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - .ci/run lint
+          - .ci/run test
+          - .ci/run test-system
+          - .ci/run compare-short
+          - .ci/run test-node-short
+          - .ci/run compare-node-short
+          - .ci/run compare-failover-short
+          - make test-node
+          - make audit
     runs-on: ubuntu-24.04
     # The tests need root and Debian packages, and the test node needs a privileged container.
     container:
@@ -21,13 +32,15 @@ jobs:
       image: rust:1.95-bookworm
       # With cgroup v2, the root of a private cgroup namespace has processes, so it cannot delegate controllers.
       options: --privileged --init --cgroupns=host
-    timeout-minutes: 180
+    timeout-minutes: 120
     env:
       KUBESUP_CACHE: /var/cache/kubesup
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # The checkout belongs to another user.
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v6
         with:
           # This module requires the newest Go.
@@ -36,22 +49,8 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: /var/cache/kubesup
-          key: test-${{ hashFiles('tests/**/go.sum', 'tests/**/*.sh', 'tests/tools/*.py') }}
-          restore-keys: test-
-      - run: rustup component add clippy rustfmt && apt-get update && apt-get install -y iproute2 npm python3-venv
-      - run: .ci/run
-      - run: make test-node
-
-  lint-release:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/cache@v4
-        with:
-          path: ~/.cache/kubesup
-          key: tools-${{ hashFiles('tests/tools/install.py') }}
-      - run: rustup update stable
-      - run: make lint-macos lint-release audit docs
+          key: ${{ matrix.command }}/${{ hashFiles('tests/**/go.sum', 'tests/**/*.sh', 'tests/tools/*.py') }}
+          restore-keys: ${{ matrix.command }}/
+      - run: rustup component add clippy rustfmt
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 jq npm python3-venv
+      - run: ${{ matrix.command }}

@@ -1,4 +1,4 @@
-//! Tests that the commands of the README compile each crate once.
+//! Tests that the commands of the README compile each crate once, and that the workflow runs each step of CI.
 #![expect(clippy::disallowed_methods, reason = "no kubesup runs in this process")]
 
 use std::collections::BTreeSet;
@@ -29,4 +29,17 @@ fn tests_reuse_build_of_demo() {
         rebuilt.is_empty(),
         "a dev-dependency adds features to {rebuilt:#?}; add it to tests/features/Cargo.toml"
     );
+}
+
+#[test]
+fn workflow_has_job_for_each_step() {
+    let read = |path| std::fs::read_to_string(repository().join(path)).expect("a file");
+    let (script, workflow) = (read(".ci/run"), read(".github/workflows/test.yaml"));
+    let steps = script
+        .lines()
+        .find_map(|line| line.strip_prefix("steps=(")?.strip_suffix(')'));
+    let jobs = workflow
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("- .ci/run "));
+    assert_eq!(steps, Some(jobs.collect::<Vec<_>>().join(" ").as_str()));
 }
