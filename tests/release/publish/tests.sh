@@ -132,7 +132,8 @@ test_invalid_files() {
   assert_rejected "two different charts" 'differs between the builds'
   change_image "$image" amd64
   assert_rejected "an image for the wrong architecture" "but it is $image for amd64"
-  printf corrupt | dd of="$arm-linux-arm64.oci.tar" bs=1 seek=1M conv=notrunc status=none
+  name=$arm-linux-arm64.oci.tar
+  printf corrupt | dd of="$name" bs=1 seek=$(($(wc -c <"$name") / 2)) conv=notrunc status=none
   update_checksums
   assert_rejected "a corrupt layer" 'an image archive is corrupt'
 }
