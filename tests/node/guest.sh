@@ -48,6 +48,6 @@ ip link add cni0 address 02:00:0a:f4:01:01 type bridge
 export GODEBUG=asyncpreemptoff=1
 start_containerd node-1 10.244.1 false
 start_kubelet node-1 192.168.199.11 --housekeeping-interval=1m
-# A busy kubelet must not cause a timeout in a Pod.
-set_cpu_weight "$NODE_CGROUP-1" 20
+# A busy kubelet must not cause a timeout in a Pod. With a much higher weight, a busy Pod makes probes time out.
+set_cpu_weight "$NODE_CGROUP-1" 3
 wait

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Tests nginx projects on a node with cgroup v2, where an OOM kill ends the whole container, including kubesup. Called
 # by tests/node/run.sh, which starts the node in a qemu guest. The arguments select tests, and the default is all tests.
+# shellcheck source-path=tests/node
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../node/readme/pages.sh"
@@ -142,7 +143,7 @@ test_alone() {
     expect 0 "kubectl apply -k web"
     restarts=$((restarts + 1))
     await "the next container serves the stable revision" 120 "restarted | grep ' $restarts\$' && all_serve Hello"
-    expect 0 "kubectl logs deployment/web" OOM-killed
+    expect 0 "curl --max-time 5 $(project_pods '{.status.podIP}'):9631/readyz?verbose" "stays rolled back"
     pass "$suite: a Pod without a canary rolls back $line"
   done
 }
