@@ -161,6 +161,11 @@ fn has_ambiguous_type(text: &str) -> bool {
     }
     // kubectl ignores all underscores and accepts a sign after `0b`, but no `+` before a large octal or hex number.
     let digits = text.replace('_', "");
+    // Only kubectl accepts an uppercase prefix.
+    let prefix = digits.trim_start_matches(['+', '-']).get(..2);
+    if matches!(prefix, Some("0B" | "0O" | "0X")) {
+        return is_number(&digits.to_ascii_lowercase());
+    }
     digits.starts_with("0b-")
         || digits.starts_with("0b+")
         || (digits != text || digits.starts_with("+0")) && is_number(&digits)
