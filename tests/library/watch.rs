@@ -142,6 +142,9 @@ fn etcd_restore_between_two_watches_triggers_relist() {
     }
     namespace.config_map(CONFIG, json!({"greeting": "second"}));
     watch.wait_for("second");
+    // On a busy machine, the watch can have failed and listed again. Until it recovers, it reports no repeated error.
+    namespace.config_map(CONFIG, json!({"greeting": "recovered"}));
+    watch.wait_for("recovered");
 
     // The test depends on the duration of the watch.
     std::thread::sleep(2 * WATCH_DURATION);
