@@ -16,7 +16,7 @@ use crate::support::network::in_own_network_with_the_api_server;
 use crate::support::{wait_for, wait_until};
 
 /// Long enough for a Lease expiry, an election, a startup and a full synchronization on a loaded machine.
-const FAILOVER: Duration = Duration::from_secs(40);
+const FAILOVER: Duration = Duration::from_secs(48);
 
 /// The number of sorts that keep a replica busy for about 500 ms.
 const SORT_COUNT: usize = 70;
@@ -370,7 +370,8 @@ fn pending_edit_does_not_delay_failover() {
     run_serially(
         "leader::example_redis::pending_edit_does_not_delay_failover",
         || {
-            let mut group = Group::start_with(&[("hooks/check", &format!("#!/bin/sh\n{HANG}"))]);
+            let mut group =
+                Group::start_with_short_lease(&[("hooks/check", &format!("#!/bin/sh\n{HANG}"))]);
             let mut fail_over = |edit: Option<BadEdit>| {
                 let killed = group.wait_stable(FAILOVER);
                 if let Some(edit) = edit {

@@ -99,17 +99,20 @@ fn labels() -> String {
 }
 
 impl Group {
-    /// Starts all three members with a Lease duration of 5 s and a health check interval of 2 s.
+    /// Starts all three members with the example's settings.
     pub fn start() -> Group {
-        Group::start_with(&[])
+        Group::create(&[], |_| {})
     }
 
-    /// Like `start`, but adds files to the package. Each file is a path and its content.
-    pub fn start_with(files: &[(&str, &str)]) -> Group {
-        Group::create(files, |_| {})
+    /// Adds files to the package, and shortens failovers. Each file is a path and its content. The leader also steps
+    /// down if the API server stalls for 2 s, so the test must not expect a specific leader.
+    pub fn start_with_short_lease(files: &[(&str, &str)]) -> Group {
+        Group::create(files, |pod| {
+            pod["metadata"]["annotations"]["kubesup.dev/lease-duration"] = json!("7s");
+        })
     }
 
-    /// Like `start_with`, but lets rollouts complete. Waits until the first revision is stable.
+    /// Adds files to the package, and lets rollouts complete. Waits until the first revision is stable.
     pub fn start_for_edits(files: &[(&str, &str)]) -> Group {
         let group = Group::create(files, |pod| {
             pod["metadata"]["annotations"]["kubesup.dev/stability-window"] = json!("3s");
@@ -191,13 +194,6 @@ impl Group {
         let template = object("stateful-set.yaml", "StatefulSet")["spec"]["template"].clone();
         let mut metadata = template["metadata"].clone();
         metadata["name"] = json!(name(number));
-        for (setting, time) in [
-            ("lease-duration", "7s"),
-            ("demotion-timeout", "3s"),
-            ("health-check-interval", "2s"),
-        ] {
-            metadata["annotations"][format!("kubesup.dev/{setting}")] = json!(time);
-        }
         let mut spec = template["spec"].clone();
         spec["hostname"] = json!(name(number));
         spec["subdomain"] = json!("redis");
