@@ -3,6 +3,7 @@
 //! Before a restart, kubesup signals, waits for and kills every descendant, even in another process group or session.
 //! Hooks and their descendants are not part of the program.
 
+mod cgroup;
 mod oom;
 mod pid_limit;
 

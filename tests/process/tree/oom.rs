@@ -1,52 +1,19 @@
 //! Tests that kubesup reports an OOM kill of the program or of a check.
-//!
-//! Requires a memory cgroup. If the cgroup cannot be created, the test fails in CI and is skipped elsewhere.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use super::cgroup::Cgroup;
 use crate::support::files_pod::FilesPod;
 use crate::support::kubesup::Kubesup;
 use crate::support::package::demo_package;
 use crate::support::wait_until;
 
-/// A temporary cgroup with a memory limit of 64 MiB.
-struct Cgroup(PathBuf);
-
-impl Cgroup {
-    /// Creates a child of the current cgroup (v1 or v2).
-    fn new(name: &str) -> Result<Cgroup, String> {
-        let own = fs::read_to_string("/proc/self/cgroup").map_err(|error| error.to_string())?;
-        let old = own.lines().find_map(|line| line.split_once(":memory:"));
-        let new = own.lines().find_map(|line| line.strip_prefix("0::"));
-        let (parent, limit) = match (old, new) {
-            (Some((_, path)), _) => (
-                format!("/sys/fs/cgroup/memory{path}"),
-                "memory.limit_in_bytes",
-            ),
-            (None, Some(path)) => (format!("/sys/fs/cgroup{path}"), "memory.max"),
-            (None, None) => return Err("cgroups are not available".to_owned()),
-        };
-        let dir = Path::new(&parent).join(format!("test-{name}-{}", std::process::id()));
-        fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        let cgroup = Cgroup(dir);
-        fs::write(cgroup.0.join(limit), "67108864").map_err(|error| format!("{limit}: {error}"))?;
-        Ok(cgroup)
-    }
-}
-
-impl Drop for Cgroup {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir(&self.0);
-    }
-}
-
 #[test]
 #[ignore = "needs root and cgroups: run make test-system"]
 fn oom_kill_is_reported_in_all_outputs() {
-    let cgroup = Cgroup::new("program").expect("a cgroup with a memory limit");
+    let cgroup = Cgroup::with_memory_limit("program", "64M");
     let package = demo_package();
     // Both runs exceed the limit. The second run waits until the test has checked the first.
     package.write(
@@ -55,7 +22,7 @@ fn oom_kill_is_reported_in_all_outputs() {
          x=$(head -c 400M /dev/zero | tr '\\0' x)\n",
     );
     let termination_log = package.path().join("said");
-    let enter = format!("echo $$ > {}/cgroup.procs; exec \"$@\"", cgroup.0.display());
+    let enter = cgroup.enter_script();
     let mut kubesup = Kubesup::builder()
         .under(&["sh", "-c", &enter, "sh"])
         .manifests(package.path())
@@ -97,8 +64,8 @@ fn oom_kill_is_reported_in_all_outputs() {
 #[test]
 #[ignore = "needs root and cgroups: run make test-system"]
 fn oom_kill_of_check_names_memory_limit() {
-    let cgroup = Cgroup::new("check").expect("a cgroup with a memory limit");
-    let enter = format!("echo $$ > {}/cgroup.procs; exec \"$@\"", cgroup.0.display());
+    let cgroup = Cgroup::with_memory_limit("check", "64M");
+    let enter = cgroup.enter_script();
     // `tail` keeps an endless line in memory. The check itself, or only its child, is killed.
     for command in ["exec tail /dev/zero", "tail /dev/zero || exit 1"] {
         let check = format!("sh -c 'grep -q small $DIR/app || {command}'");
