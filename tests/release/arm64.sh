@@ -60,4 +60,7 @@ release/oci-archive.sh "$work/node/kubesup.tar" "docker.io/library/kubesup:$vers
 files+=(bin/demo="$binaries/examples/demo":0755 bin/sh="$(release/busybox.sh)":0755)
 for file in default.toml config hooks; do files+=("demo/$file=examples/demo/$file"); done
 release/oci-archive.sh "$work/node/kubesup-demo.tar" docker.io/library/kubesup-demo:latest amd64 /bin/kubesup "${files[@]}"
+# qemu's translated code counts toward the example's memory limit. Only this mount namespace sees the higher limit.
+sed 's/memory: 100Mi/memory: 400Mi/' examples/demo/stateful-set.yaml >"$work/stateful-set.yaml"
+mount --bind "$work/stateful-set.yaml" examples/demo/stateful-set.yaml
 tests/node/run.sh "$work/node" tests/node/readme.sh example project
