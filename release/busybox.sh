@@ -5,7 +5,7 @@ if command -v busybox >/dev/null && ! LC_ALL=C ldd "$(command -v busybox)" 2>&1 
   command -v busybox
   exit 0
 fi
-cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/busybox
+cache=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/busybox
 if [ ! -x "$cache/busybox" ]; then
   command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null || {
     echo "cannot build the demo image: its hooks require a static busybox; install it (Debian: busybox-static)" >&2

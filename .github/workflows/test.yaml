@@ -32,9 +32,10 @@ jobs:
       image: rust:1.95-bookworm
       # With cgroup v2, the root of a private cgroup namespace has processes, so it cannot delegate controllers.
       options: --privileged --init --cgroupns=host
+      volumes: ["/lib/modules:/lib/modules:ro"]
     timeout-minutes: 120
     env:
-      KUBESUP_CACHE: /var/cache/kubesup
+      TEST_TOOL_CACHE: /var/cache/kubesup
     steps:
       - uses: actions/checkout@v5
         with:
@@ -52,5 +53,6 @@ jobs:
           key: ${{ matrix.command }}/${{ hashFiles('tests/**/go.sum', 'tests/**/*.sh', 'tests/tools/*.py') }}
           restore-keys: ${{ matrix.command }}/
       - run: rustup component add clippy rustfmt
-      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 jq npm python3-venv
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 jq kmod npm python3-venv
+      - run: modprobe br_netfilter
       - run: ${{ matrix.command }}

@@ -4,7 +4,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 [ "$(uname -m)" = x86_64 ] || { echo "cannot start a guest on $(uname -m): it runs this machine's programs; use an amd64 machine" >&2; exit 1; }
 "$here/install.sh" qemu-system-x86_64:qemu-system-x86 depmod:kmod
-base=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/kernel
+base=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/kernel
 cache=$base/$(sha256sum <"$here/kernel.sh" | cut -c1-12)
 [ ! -e "$cache" ] || { echo "$cache"; exit 0; }
 

@@ -6,7 +6,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 name=$1 stop=$2 entrypoint=$3
 shift 3
-base=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/rootfs
+base=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/rootfs
 key=$name-$({ echo "$stop $entrypoint $*"; cat "$here/rootfs.sh" "$here/../../release/oci-archive.sh"; } | sha256sum | cut -c1-12)
 archive=$base/$key.tar
 if [ ! -e "$archive" ]; then

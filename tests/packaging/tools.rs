@@ -10,7 +10,7 @@ use crate::support::repository;
 fn offline_installer(cache: &TestDir) -> Command {
     let mut command = Command::new(repository().join("tests/tools/install.py"));
     command
-        .env("KUBESUP_CACHE", cache.path())
+        .env("TEST_TOOL_CACHE", cache.path())
         .env("PIP_NO_INDEX", "1")
         .env_remove("TEST_KUBERNETES")
         .env_remove("PIP_FIND_LINKS");

@@ -9,7 +9,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 [ "$(uname -m)" = x86_64 ] || { echo "cannot cross-compile on $(uname -m): use an amd64 machine" >&2; exit 1; }
 "$here/../node/install.sh" aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu jq:jq
 [ -e /usr/aarch64-linux-gnu/lib/libc.a ] || apt-get install -y -qq --no-install-recommends libc6-dev-arm64-cross >&2
-cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/arm64
+cache=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/arm64
 
 # Only unpack these packages. An installation would add an architecture to dpkg, and register qemu with the kernel.
 if [ ! -e "$cache" ]; then

@@ -26,7 +26,7 @@ if [ "$(stat -f -c %T "$work")" = overlayfs ]; then mount -t tmpfs tmpfs "$work"
 
 # The substitute has a subset of the official image: four packages, and the components of rustup's minimal profile.
 create_base_image() {
-  local cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/rootfs
+  local cache=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/rootfs
   local packages=ca-certificates,gcc,libc6-dev,make release debian sysroot host container files
   release=$(sed -n 's/^ARG RUST_IMAGE=.*-//p' Dockerfile)
   debian=$cache/$release-$packages.tar

@@ -2,7 +2,7 @@
 # Downloads and caches the tools for the web page tests: headless Chromium, its driver, and the axe-core accessibility
 # checker. Prints two lines: the directory with the executables, and the path of the axe-core script.
 #
-# KUBESUP_CACHE overrides the cache directory, as in tests/tools/programs.sh.
+# TEST_TOOL_CACHE overrides the cache directory, as in tests/tools/programs.sh.
 set -euo pipefail
 
 version=4.14.1
@@ -10,7 +10,7 @@ sum=e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 programs=$("$here/programs.sh" chromedriver chromium-headless-shell)
 
-cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/axe-core-$version
+cache=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/axe-core-$version
 mkdir -p "$cache"
 exec 9>"$cache/.lock"
 flock 9

@@ -7,7 +7,7 @@
 # VARIABLES are linker variables (`package.name=value`), in which VERSION and MINOR expand to the version of MODULE.
 # ALTERNATIVE is the suggestion to print if Go is missing or too old.
 #
-# KUBESUP_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
+# TEST_TOOL_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
 set -euo pipefail
 
 name=$1 dir=$2 module=$3 variables=$4 alternative=$5
@@ -16,7 +16,7 @@ version=$(awk -v module="$module" '$2 == "=>" { next } $1 == module { print $2; 
 [ -n "$version" ] || { echo "cannot build $name for the tests: $dir/go.mod does not require $module" >&2; exit 1; }
 # The cache key covers every build input and is independent of the checkout's location.
 key=$name-$version-$({ cat "$dir/go.sum" "${BASH_SOURCE[0]}"; echo "$variables"; } | sha256sum | cut -c1-12)
-cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/go/$key
+cache=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/go/$key
 mkdir -p "$cache"
 
 missing=()

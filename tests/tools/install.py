@@ -5,7 +5,7 @@
 
 The tools come from conda-forge and PyPI. A tool that has no package for this platform is compiled.
 
-    KUBESUP_CACHE                   The cache. The default is $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup.
+    TEST_TOOL_CACHE                   The cache. The default is $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup.
     KUBEBUILDER_ASSETS              A directory with etcd and kube-apiserver. Every tool in it takes precedence.
     KUBECTL, HELM                   The executable to use for that tool.
     TEST_KUBERNETES=newest          Compiles the newest supported Kubernetes, regardless of the other variables.
@@ -67,7 +67,7 @@ class InstallError(Exception):
 def cache() -> Path:
     """Returns the cache directory, which may not exist yet."""
     default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kubesup"
-    return Path(os.environ.get("KUBESUP_CACHE") or default).absolute()
+    return Path(os.environ.get("TEST_TOOL_CACHE") or default).absolute()
 
 
 def cached(name: str, create: Callable[[Path], None]) -> Path:
@@ -212,7 +212,7 @@ def main() -> None:
         except InstallError as error:
             sys.exit(f"cannot install {program}: {error}")
         except OSError as error:
-            sys.exit(f"cannot install {program}: {error}; set KUBESUP_CACHE to a writable directory")
+            sys.exit(f"cannot install {program}: {error}; set TEST_TOOL_CACHE to a writable directory")
         except KeyboardInterrupt:
             sys.exit(130)
 

@@ -4,7 +4,7 @@
 #
 #   tests/tools/programs.sh [PROGRAM...]     default: the programs that the black-box tests need
 #
-# KUBESUP_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
+# TEST_TOOL_CACHE overrides the cache directory (default: $XDG_CACHE_HOME/kubesup or ~/.cache/kubesup).
 set -euo pipefail
 
 programs=("$@")
@@ -37,7 +37,7 @@ packages_of() { # PROGRAM
 
 release=$(. /etc/os-release 2>/dev/null && echo "${ID:-unknown}-${VERSION_ID:-unknown}" || echo unknown)
 key=$release-$(uname -m)-$(sha256sum "${BASH_SOURCE[0]}" | cut -c1-12)
-cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/programs/$key
+cache=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/programs/$key
 bin=$cache/bin
 mkdir -p "$bin"
 # Serialize concurrent test runs.

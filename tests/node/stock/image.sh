@@ -12,7 +12,7 @@ umask 022
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 name=$1 source=$here/images/$1
 [ -d "$source" ] || { echo "invalid image \"$name\": expected a directory in $here/images" >&2; exit 1; }
-base=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/rootfs
+base=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/rootfs
 archive=$base/stock-$name-$(cat "$here/image.sh" "$source"/* | sha256sum | cut -c1-12).tar
 [ ! -e "$archive" ] || { echo "$archive"; exit 0; }
 

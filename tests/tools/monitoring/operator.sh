@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Extracts the Prometheus Operator's CustomResourceDefinitions from its Go module, and prints their directory.
 #
-# KUBESUP_CACHE overrides the cache directory, as in tests/tools/go-build.sh.
+# TEST_TOOL_CACHE overrides the cache directory, as in tests/tools/go-build.sh.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -9,7 +9,7 @@ module=github.com/prometheus-operator/prometheus-operator
 version=$(awk -v module="$module" '$1 == "require" && $2 == module { print $3; exit }' "$here/operator/go.mod")
 [ -n "$version" ] || { echo "cannot download the Prometheus Operator's CRDs: $here/operator/go.mod does not require $module" >&2; exit 1; }
 key=prometheus-operator-$version-$(cat "$here/operator/go.sum" "${BASH_SOURCE[0]}" | sha256sum | cut -c1-12)
-cache=${KUBESUP_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set KUBESUP_CACHE}/.cache}/kubesup}/go/$key
+cache=${TEST_TOOL_CACHE:-${XDG_CACHE_HOME:-${HOME:?HOME is not set; set TEST_TOOL_CACHE}/.cache}/kubesup}/go/$key
 mkdir -p "$cache"
 # Serialize concurrent test runs.
 exec 9>"$cache/.lock"
