@@ -12,8 +12,8 @@ unshare --mount bash -c '[ "$(stat -f -c %T "$0")" != overlayfs ] || mount -t tm
   cd "$0" && mkdir l u w m && mount -t overlay none -o lowerdir=l,upperdir=u,workdir=w m' "$probe" 2>/dev/null ||
   unsupported "overlayfs is not available in ${TMPDIR:-/tmp}"
 unshare --net bash -c 'ip link add probe0 type veth peer name probe1 && ip link add probe2 type bridge' 2>/dev/null || unsupported "veth or bridge links are not available"
-# Without it, a reply from a Pod on the same node does not come from the address of its Service.
-[ -e /proc/sys/net/bridge ] || unsupported "the kernel module br_netfilter is not loaded"
+# Without br_netfilter, a reply from a Pod on the same node does not come from the address of its Service.
+[ -e /proc/sys/net/bridge ] || unsupported "the kernel module br_netfilter is not loaded (run modprobe br_netfilter on the host)"
 if command -v iptables >/dev/null; then
   unshare --net iptables -t nat -A POSTROUTING -m comment --comment probe -j MASQUERADE 2>/dev/null || unsupported "iptables does not support NAT"
 fi
