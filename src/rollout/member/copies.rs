@@ -11,7 +11,8 @@ use crate::{
 #[derive(Debug)]
 pub struct Copies {
     own: OwnCopy,
-    /// An unconfirmed revision whose rollout is finished. The running program returns to it instead of the own copy.
+    /// An unconfirmed revision whose rollout is finished, or with which the member first worked. The running program
+    /// returns to it instead of the own copy.
     unconfirmed: Option<ConfigMapRevision>,
 }
 
@@ -131,7 +132,12 @@ impl Member {
                 *trusted = Some(attempted.clone());
             }
             if works {
-                self.copies.own = OwnCopy::Provisional(trusted.take().unwrap_or(attempted));
+                let own = trusted.take().unwrap_or_else(|| attempted.clone());
+                // A reload may have fixed the revision with which the program started.
+                if own != attempted && self.state.attempt().is_some_and(Attempt::has_worked) {
+                    self.copies.unconfirmed = Some(attempted);
+                }
+                self.copies.own = OwnCopy::Provisional(own);
             }
         }
     }

@@ -478,3 +478,22 @@ fn wait_for_restart_slot_does_not_fail_edit() {
     world.change(Change::Access(Access::ReadOnly, 70));
     world.assert_settles(Complete, New);
 }
+
+#[test]
+fn rollback_keeps_unchecked_fix_of_release() {
+    let mut world = World::new(Setup {
+        replicas: 1,
+        reload: Reload::Confirming,
+        has_check: false,
+        strategy: Strategy::Recreate,
+        ..BASE
+    });
+    world.change(Change::Edit(Unready));
+    world.change(Change::Image(Image::V2));
+    world.run(30);
+    assert_eq!(world.pods[1].loaded(), Some(Unready));
+    world.change(Change::Edit(New));
+    world.within(30, |it| it.pods[1].is_available());
+    world.change(Change::Edit(Typo));
+    world.assert_settles(Failed, New);
+}
