@@ -117,7 +117,7 @@ impl Configuration {
         let is_processed = self.updater.is_idle()
             && !self.intake.debounces_watched()
             && !self.awaits_restart
-            && !self.revisions.has_new_candidate();
+            && !self.revisions.has_unrejected();
         if self.admission == Admission::Loading
             && is_processed
             && let Some(at) = reloaded_at(facts)

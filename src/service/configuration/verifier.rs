@@ -263,7 +263,8 @@ impl Verifier {
             );
         }
         let warns = self.warning.deadline.is_some();
-        if has_passed && is_written && input.has_loaded && !warns {
+        // The process has loaded the attempt, even if a later change is waiting for a restart.
+        if has_passed && is_written && (input.has_loaded || input.awaits_restart) && !warns {
             self.reach(ProgramMilestone::Healthy);
         }
         let is_starting = input.condition == Condition::Starting;

@@ -497,3 +497,49 @@ fn rollback_keeps_unchecked_fix_of_release() {
     world.change(Change::Edit(Typo));
     world.assert_settles(Failed, New);
 }
+
+#[test]
+fn secret_keeps_slot_when_rollback_interrupts_its_check() {
+    let mut world = World::new(Setup {
+        prefers_check_hook: false,
+        secret: SecretSource::Files,
+        ..EXITING_CHART
+    });
+    world.change(Change::Edit(Typo));
+    world.within(30, |it| it.log.count("gets a reload request") == 2);
+    let canary = world.group().canary.unwrap().pod;
+    let index = world.log.selectors(Typo)[0];
+    world.change(Change::Secret);
+    world.within(30, |it| it.group().rows[&canary].slot.is_none());
+    assert_eq!(world.pods[index].program().unwrap().content.secret, 1);
+    world.assert_settles(Failed, Old);
+}
+
+#[test]
+fn healthy_canary_passes_while_restart_for_endpoints_waits() {
+    let mut world = World::new(Setup {
+        reload: Reload::Restart,
+        has_binds: true,
+        ..BASE
+    });
+    world.change(Change::Outage(40));
+    world.change(Change::Edit(New));
+    world.run(30);
+    world.change(Change::Access(Access::ReadOnly, 50));
+    world.replace_backends();
+    world.assert_settles(Complete, New);
+}
+
+#[test]
+fn forgery_outlasts_unobserved_edit() {
+    let mut world = World::new(BASE);
+    world.change(Change::Forge);
+    world.change(Change::Access(Access::Unreachable, 60));
+    world.run(1);
+    world.change(Change::Edit(New));
+    world.run(10);
+    world.change(Change::Edit(Old));
+    world.finish();
+    assert_eq!(world.violation(), None);
+    assert!(world.all_run(Old));
+}

@@ -391,7 +391,7 @@ impl World {
     fn is_overridden(&self, guarantee: Guarantee) -> bool {
         let (history, setup, latest) = (&self.history, self.setup, self.latest());
         match guarantee {
-            Recovers => history.forged_at.is_some(),
+            Recovers => history.forged_with.is_some(),
             Converges | UpToDate => {
                 !self.is_applicable(latest)
                     && history.has(history.edited_at, |it| it == Change::Promote)
@@ -401,7 +401,7 @@ impl World {
                     && (history.has(history.recovered_at, |it| {
                         matches!(it, Change::Promote | Change::Reset)
                     }) && guarantee != ServesGoodEdit
-                        || history.forged_at.is_some())
+                        || history.forged_with.is_some())
             }
         }
     }

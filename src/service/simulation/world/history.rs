@@ -44,8 +44,8 @@ pub struct History {
     pub failed_at: BTreeMap<Edit, Duration>,
     /// The last time at which the intact Pods had long worked with one edit, with access and without an override.
     pub recovered_at: Duration,
-    /// When the stable revision was forged, until a later edit has replaced it.
-    pub forged_at: Option<Duration>,
+    /// The latest edit when the stable revision was forged, until another edit has become stable.
+    pub forged_with: Option<Edit>,
     /// The last time at which the whole group had long worked with the latest edit.
     pub settled_at: Duration,
     /// The edit at that time, and each later edit that may have become a rollback target.
@@ -140,7 +140,7 @@ impl World {
             }
             Change::Exit(index) => self.track_failure(index),
             Change::Retry => self.track_attempt(self.latest()),
-            Change::Forge => self.history.forged_at = Some(self.now),
+            Change::Forge => self.history.forged_with = Some(self.latest()),
             Change::Secret | Change::BadSecret if self.latest() == Edit::Typo => {
                 self.allow_canary(Edit::Typo);
             }
@@ -380,9 +380,7 @@ impl World {
             self.history.settled_at = now;
             // Without evidence, the previous revision stays stable.
             if self.setup.has_evidence() {
-                self.history
-                    .forged_at
-                    .take_if(|at| *at < self.history.edited_at);
+                self.history.forged_with.take_if(|it| *it != latest);
                 self.history.targets.retain(|it| *it == latest);
             }
             self.history.lost.clear();
