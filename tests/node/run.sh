@@ -16,6 +16,7 @@ exec 8>"${TMPDIR:-/tmp}/kubesup-node.lock"
 flock --nonblock 8 || { echo "waiting for another test node on this machine to stop" >&2; flock 8; }
 export NODE_LOCKED=yes
 "$here/install.sh"
+lacking=$("$here/possible.sh") || { echo "cannot run a node: $lacking; use a virtual machine or a privileged container" >&2; exit 1; }
 images=$(mktemp -d)
 trap 'rm -rf "$images"' EXIT
 
