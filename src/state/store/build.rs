@@ -8,8 +8,8 @@ use kubesup_settings::Settings;
 use super::restored::RestoredState;
 use super::{PodState, Store};
 use crate::{
-    BoundGroup, ClusterState, Election, Inputs, LocalPod, Problem, References, Sources, WatchKey,
-    members,
+    BoundGroup, BoundLeader, ClusterState, Election, Inputs, LocalPod, Problem, References,
+    Sources, WatchKey, members,
 };
 
 /// The inputs from ConfigMaps and Secrets, with a problem for each missing object.
@@ -52,6 +52,7 @@ impl Store {
             &self.watch_errors,
             others,
         );
+        self.keep_unread(&mut binds);
         self.keep_addresses(&mut binds, others);
         let restored = self.restored.as_ref();
         let allows_partial = restored.is_none_or(RestoredState::allows_partial_updates);
@@ -62,18 +63,6 @@ impl Store {
         };
         if before.is_none() && !problems.is_empty() {
             return None;
-        }
-        if let Some(cached) = before
-            && restored.is_some()
-            && !problems.is_empty()
-        {
-            for (name, group) in &mut binds {
-                if group.unread.is_some()
-                    && let Some(cached) = cached.binds.get(name)
-                {
-                    group.clone_from(cached);
-                }
-            }
         }
         let slices = service.map(|name| self.slices.get(name));
         let join = || {
@@ -95,6 +84,28 @@ impl Store {
             election: Election::default(),
             watched: Arc::default(),
         })
+    }
+
+    /// Keeps the last known group and leader of each bind until their watches have synced.
+    ///
+    /// After an offline start, each watch recovers at its own time, and a failing bind does not delay the others.
+    fn keep_unread(&self, binds: &mut BTreeMap<String, BoundGroup>) {
+        for (name, group) in binds {
+            let last = self.state.as_ref().and_then(|state| state.binds.get(name));
+            let Some(last) = last.filter(|last| last.service_group == group.service_group) else {
+                continue;
+            };
+            if group.unread.is_some() && last.unread.is_none() {
+                *group = BoundGroup {
+                    leader: group.leader.clone(),
+                    ..last.clone()
+                };
+            }
+            let lacks_leader = matches!(group.leader, BoundLeader::NotRead | BoundLeader::Unknown);
+            if self.reads_leaders && lacks_leader && last.leader != BoundLeader::NotRead {
+                group.leader.clone_from(&last.leader);
+            }
+        }
     }
 
     /// Reports each bound Service that has no address, and keeps its last address so that the files do not change.

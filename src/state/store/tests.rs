@@ -1,3 +1,4 @@
+mod binds;
 mod env;
 mod files;
 mod local_pod;
