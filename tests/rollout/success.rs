@@ -548,6 +548,26 @@ fn fixed_secret_retries_edit_of_same_release() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn failed_edit_does_not_hide_rejected_secret() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/secrets"] = json!("tls");
+    group.package.write("config/password", "{{cfg.password}}");
+    group.extend_hook("check", "! echo {{cfg.greeting}} | grep -q wrong || exit 2");
+    group.extend_hook(
+        "reconfigure",
+        "! grep -q wrong {{pkg.svc_config_path}}/password || exit 2",
+    );
+    group.set_secret("password = 'right'");
+    group.start(2);
+    group.edit("wrong");
+    assert_outcome(&group.wait("3m"), 1, "Fix or revert the ConfigMap");
+    group.set_secret("password = 'wrong'");
+    group.expect_status("Another change failed on demo-");
+    assert_outcome(&group.wait("3m"), 1, "/tls");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn wait_fails_if_leader_exits_within_window() {
     let mut group = Group::without_role();
     group.annotations["kubesup.dev/topology"] = json!("leader");

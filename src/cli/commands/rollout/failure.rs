@@ -44,6 +44,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     // A member can also have an earlier edit that never became stable.
     let has_returned =
         |row: &Row| row.is_fallback && row.revision != group.target && row.slot.is_none();
+    let rejects_other = |row: Row| matches!(row.load, Load::Rejected(it) if it != group.target);
     let outcome = if rows().all(|row| has_returned(&row)) {
         "was rolled back"
     } else {
@@ -52,6 +53,13 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let edited = edited(report, group);
     let lead = format!("The edit to {edited} failed on {pod} and {outcome}");
     let mut lines = cause_lines(&lead, &failure.reason, &report.details.program_error, pod);
+    if let Some((id, rejection)) = &group.rejection
+        && let Some(member) = members.iter().find(|it| it.id == *id)
+        && member.row.is_some_and(rejects_other)
+    {
+        let (pod, reason) = (&member.name, rejection.reason.trim_end_matches('.'));
+        lines.push(format!("Another change failed on {pod}: {reason}."));
+    }
     let running = match (rows().filter(has_returned).count(), members.len()) {
         (_, 0) => "No Pod is left to run".to_owned(),
         (1, 1) => "The only Pod runs".to_owned(),
@@ -60,8 +68,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         (returned, all) => format!("So far, {returned} of {all} Pods run"),
     };
     let has_other_suspect = (group.secret_floor.is_some() && failure.cause != Cause::Rejected)
-        || rows()
-            .any(|row| matches!(row.load, Load::Rejected(revision) if revision != group.target));
+        || rows().any(rejects_other);
     let new_pods = match (&report.details.stable, failure.cause) {
         _ if has_other_suspect => {
             ". A Secret, a watched file or an endpoint has changed too, and is not rolled back. If it is the cause, \
