@@ -296,12 +296,21 @@ impl World {
             || self
                 .history
                 .has(self.history.settled_at, |it| it == Change::Secret);
-        let mut canaries = self
-            .active()
-            .filter(|(_, it)| it.history.files.last() == Some(&Edit::OutOfMemory));
-        let has_crashed = canaries
-            .next()
-            .is_some_and(|(_, it)| it.history.written_at < it.history.crashed_at);
+        let mut canaries = self.active().filter_map(|(_, it)| {
+            let history = &it.history;
+            let is_starting = it.program().is_some_and(|it| it.up_at.is_some());
+            match history.files[..] {
+                [.., Edit::OutOfMemory] => Some(history.written_at < history.crashed_at),
+                // The crash lasts until the program has started in the next container.
+                [.., Edit::OutOfMemory, _]
+                    if is_starting && history.recovered_at < history.crashed_at =>
+                {
+                    Some(true)
+                }
+                _ => None,
+            }
+        });
+        let has_crashed = canaries.next() == Some(true);
         has_restarts && has_crashed && canaries.next().is_none()
     }
 
@@ -384,6 +393,10 @@ impl World {
                     )
             }),
             Floor if self.active().any(|(_, it)| it.is_ready_in_early_restart()) => true,
+            // An early drain precedes the write.
+            NoEditDuringUpdate if pod.is_some_and(|it| self.is_disrupted(it)) => {
+                pod.is_some_and(|it| self.is_fresh(it, it.history.disrupted_at))
+            }
             _ => pod.is_some_and(|it| self.is_fresh(it, self.now)),
         }
     }
@@ -538,9 +551,14 @@ impl World {
     /// Returns whether a Pod can have taken its slot before it observed the rolling update.
     fn has_update_just_begun(&self) -> bool {
         let delay = self.view_delay() + self.setup.update_time() + self.check_delay();
-        self.history
-            .updating_since
-            .is_none_or(|at| self.now < at + delay)
+        let Some(mut since) = self.history.updating_since else {
+            return true;
+        };
+        // A failover interrupts the check, which then waits for the reloads of the new role.
+        if (since..since + self.check_delay()).contains(&self.history.elected_at) {
+            since = self.history.elected_at;
+        }
+        self.now < since + delay
     }
 
     /// Returns how long the `check` setting can wait for the last two signals, or for a reload of endpoints or a role.

@@ -240,7 +240,7 @@ impl World {
         }
         let history = &mut self.pods[index].history;
         (history.disrupted_at, history.disrupted_until) = (self.now, Duration::MAX);
-        history.secret_before = history.secret;
+        history.secret_before = history.settled_secret.unwrap_or(history.secret);
         history.has_suffered &= !is_edit;
         let budget = self.setup.budget.of(self.history.most_replicas);
         let disrupted = self

@@ -100,8 +100,10 @@ pub struct PodHistory {
     pub witnessed: Option<Edit>,
     /// The last time at which the Pod began to work.
     pub recovered_at: Duration,
-    /// The version of the Secret that the program last loaded, and its version before the last disruption.
+    /// The version of the Secret that the program last loaded.
     pub secret: usize,
+    /// The last version that worked before the next one arrived, and that version before the last disruption.
+    pub settled_secret: Option<usize>,
     pub secret_before: usize,
     /// The version of the mounted Secret when the member last wrote the rollout state.
     pub reported_secret: usize,
@@ -291,7 +293,11 @@ impl World {
             pod.loaded(),
             pod.is_available(),
         );
+        let has_latest_secret = pod.history.secret == self.secret();
         let history = &mut self.pods[index].history;
+        if works && has_latest_secret {
+            history.settled_secret = Some(history.secret);
+        }
         if let Some((edit, since)) = history.spell {
             // A health check needs some seconds to notice a failure.
             if history.targets.is_empty() || since + setup.window <= now + secs(6) {
