@@ -21,7 +21,7 @@ use crate::config::slow_rendering::{SLOW, loop_values};
 use crate::leader::group::{Group, LEASE, Member, TERM, Timing, rules};
 use crate::support::api_server::User;
 use crate::support::kubesup::{Kubesup, http_get_with_long_timeout};
-use crate::support::timing::time_without_cpu_wait;
+use crate::support::timing::{delays, time_without_cpu_wait};
 use crate::support::{WAIT_TIMEOUT, wait_for, wait_until};
 
 /// Returns ConfigMap data with a template that is too slow, too large or invalid.
@@ -403,13 +403,16 @@ fn assert_valid_edit_is_rendered(group: &Group, members: &[Member]) {
         .namespace
         .config_map("slow", json!({"slow.conf": "good"}));
     for member in members {
+        // The edit waits for the previous render, whose thread shares the CPUs with the attackers and the other member.
+        let render_delay = || delays(member.kubesup.pid(), |thread| thread == "render");
+        let before = render_delay();
         let ((), took) = time_without_cpu_wait(member.kubesup.pid(), || {
             wait_for("the valid edit is rendered", WAIT_TIMEOUT, || {
                 let text = member.kubesup.read("config/slow.conf");
                 if text == "good" { Ok(()) } else { Err(text) }
             });
         });
-        since_the_end += took;
+        since_the_end += took.saturating_sub(render_delay().saturating_sub(before));
     }
     assert!(since_the_end < Duration::from_secs(1), "{since_the_end:?}");
 }

@@ -132,7 +132,10 @@ async fn act(mut stream: TcpStream, behavior: Behavior) -> std::io::Result<()> {
         Behavior::IdleKeepAlive => stream.write_all(request("/services").as_bytes()).await?,
         Behavior::Pipelines(path) => {
             let (mut reader, mut writer) = stream.split();
-            let requests = request(path).repeat(1000);
+            // Only a browser gets the status page at `/`.
+            let requests =
+                format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nAccept: text/html,*/*\r\n\r\n")
+                    .repeat(1000);
             let write = async { writer.write_all(requests.as_bytes()).await };
             let read = async { read(&mut reader).await };
             tokio::try_join!(write, read)?;
