@@ -95,6 +95,13 @@ create_cgroup() { # NAME
   fi
 }
 
+# Moves this shell to a new cgroup, in which its descendants share one CPU weight.
+enter_cpu_cgroup() { # NAME
+  local file
+  create_cgroup "$1"
+  for file in /sys/fs/cgroup/{cpu/,}"$1/cgroup.procs"; do [ ! -e "$file" ] || echo $$ >"$file"; done
+}
+
 set_cpu_weight() { # CGROUP MULTIPLE of the default weight
   if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
     echo $(($2 * 100)) >"/sys/fs/cgroup/$1/cpu.weight"

@@ -87,6 +87,8 @@ if [ "$(stat -f -c %T "$work")" = overlayfs ]; then mount -t tmpfs tmpfs "$work/
 if [ "$NODE_COUNT" = 1 ] && [ -z "${NODE_KERNEL:-}" ]; then
   ip link add node0 type veth peer name node1
   ip link set node1 up
+  # Without a cgroup, each thread can have the CPU weight of all Pods together, so concurrent tests starve the Pods.
+  enter_cpu_cgroup "$NODE_CGROUP-host"
 else
   # Without a fixed address, the bridge's address can change when a node loses power.
   ip link add node0 address 02:00:c0:a8:c7:00 type bridge
@@ -94,9 +96,8 @@ else
   echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables
   # Other work on the machine must not cause a failover, so avoid the disk and take precedence on the CPUs.
   for dir in etcd containerd volumes; do mount -t tmpfs tmpfs "$work/$dir"; done
-  create_cgroup "$NODE_CGROUP"
+  enter_cpu_cgroup "$NODE_CGROUP"
   set_cpu_weight "$NODE_CGROUP" 8
-  for file in /sys/fs/cgroup/{cpu/,}"$NODE_CGROUP/cgroup.procs"; do [ ! -e "$file" ] || echo $$ >"$file"; done
 fi
 ip address add 192.168.199.1/24 dev node0
 ip link set node0 up
