@@ -67,7 +67,7 @@ fn assert_probes_survive_flood(from: Ipv4Addr, behavior: Behavior) {
     // Pipelining clients are CPU-intensive. With other tests running on two cores, the test would mostly measure these
     // clients.
     let count = match behavior {
-        Behavior::Pipelines(_) if !is_long() => MANY / 10,
+        Behavior::Pipelines(_) | Behavior::PipelinesPage if !is_long() => MANY / 10,
         _ => MANY,
     };
     let flood = Flood::start(kubesup.address(), from, count, behavior);
@@ -135,6 +135,13 @@ fn probes_succeed_during_probe_flood() {
 #[test]
 #[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_during_status_page_flood() {
+    assert_probes_survive_flood(OTHER, Behavior::PipelinesPage);
+}
+
+/// Habitat's manifests probe this path, which returns one line.
+#[test]
+#[ignore = "needs time to run under load: run make test-exhaustive"]
+fn probes_succeed_during_root_path_flood() {
     assert_probes_survive_flood(OTHER, Behavior::Pipelines("/"));
 }
 

@@ -31,6 +31,8 @@ pub enum Behavior {
     IdleKeepAlive,
     /// Pipelines 1,000 requests for this path and reads the responses.
     Pipelines(&'static str),
+    /// Pipelines a browser's request for the status page.
+    PipelinesPage,
     /// Sends an endless chunked body.
     EndlessBody,
     /// Reads `/v1/watch` until the stream ends.
@@ -130,16 +132,10 @@ async fn act(mut stream: TcpStream, behavior: Behavior) -> std::io::Result<()> {
             std::future::pending::<()>().await;
         }
         Behavior::IdleKeepAlive => stream.write_all(request("/services").as_bytes()).await?,
-        Behavior::Pipelines(path) => {
-            let (mut reader, mut writer) = stream.split();
-            // Only a browser gets the status page at `/`.
-            let requests =
-                format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nAccept: text/html,*/*\r\n\r\n")
-                    .repeat(1000);
-            let write = async { writer.write_all(requests.as_bytes()).await };
-            let read = async { read(&mut reader).await };
-            tokio::try_join!(write, read)?;
-            return Ok(());
+        Behavior::Pipelines(path) => return pipeline(stream, &request(path)).await,
+        Behavior::PipelinesPage => {
+            let request = format!("GET / HTTP/1.1\r\nHost: {host}\r\nAccept: text/html\r\n\r\n");
+            return pipeline(stream, &request).await;
         }
         Behavior::EndlessBody => {
             let headers = format!(
@@ -157,6 +153,13 @@ async fn act(mut stream: TcpStream, behavior: Behavior) -> std::io::Result<()> {
         Behavior::Watch => stream.write_all(request("/v1/watch").as_bytes()).await?,
     }
     read(&mut stream).await
+}
+
+async fn pipeline(mut stream: TcpStream, request: &str) -> std::io::Result<()> {
+    let (mut reader, mut writer) = stream.split();
+    let requests = request.repeat(1000);
+    tokio::try_join!(writer.write_all(requests.as_bytes()), read(&mut reader))?;
+    Ok(())
 }
 
 async fn read(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> std::io::Result<()> {
