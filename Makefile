@@ -136,10 +136,13 @@ test-versions: ## Repeat the tests that need no node with the newest supported K
 	@$(require) utilities root debian go npm
 	TEST_KUBERNETES=newest $(MAKE) --no-print-directory -j1 test test-exhaustive test-system
 
+soak: tests := TEST_SOAK=1 cargo test --locked --workspace --profile baseline --no-fail-fast
 soak: ## Run ten-minute tests, hundreds of rounds and larger models
 	@$(require) utilities root debian go npm
 	@$(install) $(control_plane)
-	TEST_SOAK=1 cargo test --locked --workspace --profile baseline --no-fail-fast -- --include-ignored
+	$(tests) -- --include-ignored --skip attack::
+	@# The latency limits of the attacks require an idle machine.
+	$(tests) -- --include-ignored --test-threads=1 attack::
 
 # The current time selects 20,000 seeds that no earlier run has used.
 simulate: SEEDS ?= $(shell date +%s00000..%s20000)

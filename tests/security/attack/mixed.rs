@@ -329,9 +329,16 @@ fn group_survives_combined_attack() {
         number += 1;
         std::thread::sleep(BETWEEN_EDITS);
     }
-    apply_final_edits(&group, &members, &proxies);
+    restore_watches(&group, &members, &proxies);
+    let limit = valid_edit_limit(&group, &members);
+    apply_final_edits(&group, &members);
     done.store(true, Ordering::Relaxed);
-    assert_valid_edit_is_rendered(&group, &members);
+    let took = time_edit(&group, &members, json!({"slow.conf": "good"}), |kubesup| {
+        let read = || kubesup.read("config/slow.conf");
+        wait_until("the valid edit is rendered", read, |text| text == "good");
+    });
+    println!("the valid edit took {took:?}, with a limit of {limit:?}");
+    assert!(took < limit);
     for attacker in attackers {
         attacker.join().expect("an attacker");
     }
@@ -364,7 +371,7 @@ fn group_survives_combined_attack() {
 
 /// Restores the proxies first, because a member that receives garbage backs off and misses edits. The connection flood,
 /// the stalled log and the forged Lease remain.
-fn apply_final_edits(group: &Group, members: &[Member], proxies: &[Proxy]) {
+fn restore_watches(group: &Group, members: &[Member], proxies: &[Proxy]) {
     let (values, slow) = (
         json!({"a.toml": "seen = 1"}),
         json!({"slow.conf": "seen {{cfg.seen}}"}),
@@ -381,6 +388,22 @@ fn apply_final_edits(group: &Group, members: &[Member], proxies: &[Proxy]) {
             |text| text == "seen 1",
         );
     }
+}
+
+/// Returns how long the members may take to render a valid edit after the attack.
+///
+/// In the long variant, that edit may wait for one runaway render, but not for two. The duration of such a render
+/// depends on the CPU, so it is measured in the same run.
+fn valid_edit_limit(group: &Group, members: &[Member]) -> Duration {
+    if !is_long() {
+        return Duration::from_secs(1);
+    }
+    2 * time_edit(group, members, json!({"slow.conf": SLOW}), |kubesup| {
+        kubesup.wait_readyz("loop iterations");
+    })
+}
+
+fn apply_final_edits(group: &Group, members: &[Member]) {
     // This template is rejected immediately. When a member reports it, no older render is pending.
     group
         .namespace
@@ -396,25 +419,18 @@ fn apply_final_edits(group: &Group, members: &[Member], proxies: &[Proxy]) {
     }
 }
 
-/// Asserts that all members render a valid edit within one second in total.
-fn assert_valid_edit_is_rendered(group: &Group, members: &[Member]) {
-    let mut since_the_end = Duration::ZERO;
-    group
-        .namespace
-        .config_map("slow", json!({"slow.conf": "good"}));
-    for member in members {
-        // The edit waits for the previous render, whose thread shares the CPUs with the attackers and the other member.
-        let render_delay = || delays(member.kubesup.pid(), |thread| thread == "render");
+/// Edits the templates, and returns the total time that `wait` takes for all members.
+fn time_edit(group: &Group, members: &[Member], data: Value, wait: impl Fn(&Kubesup)) -> Duration {
+    let mut total = Duration::ZERO;
+    group.namespace.config_map("slow", data);
+    for Member { kubesup, .. } in members {
+        // The render thread shares the CPUs with the attackers and the other member.
+        let render_delay = || delays(kubesup.pid(), |thread| thread == "render");
         let before = render_delay();
-        let ((), took) = time_without_cpu_wait(member.kubesup.pid(), || {
-            wait_for("the valid edit is rendered", WAIT_TIMEOUT, || {
-                let text = member.kubesup.read("config/slow.conf");
-                if text == "good" { Ok(()) } else { Err(text) }
-            });
-        });
-        since_the_end += took.saturating_sub(render_delay().saturating_sub(before));
+        let ((), took) = time_without_cpu_wait(kubesup.pid(), || wait(kubesup));
+        total += took.saturating_sub(render_delay().saturating_sub(before));
     }
-    assert!(since_the_end < Duration::from_secs(1), "{since_the_end:?}");
+    total
 }
 
 /// Recreates the Lease, as an administrator would, and waits for a new leader.
