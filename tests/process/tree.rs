@@ -174,11 +174,11 @@ fn remaining_processes_delay_exit_by_five_seconds() {
         || exit_marker.exists(),
         |exit_marker| *exit_marker,
     );
-    let exited_at = std::time::Instant::now();
-    assert_eq!(kubesup.wait_exit(), 3);
+    let (code, took) = time_exit_without_cpu_wait(&mut kubesup);
+    assert_eq!(code, 3);
     let (least, most) = (Duration::from_secs(4), Duration::from_secs(8));
     assert!(started_at.elapsed() > least, "{:?}", started_at.elapsed());
-    assert!(exited_at.elapsed() < most, "{:?}", exited_at.elapsed());
+    assert!(took < most, "{took:?}");
 }
 
 #[test]
