@@ -337,8 +337,7 @@ fn group_survives_combined_attack() {
         let read = || kubesup.read("config/slow.conf");
         wait_until("the valid edit is rendered", read, |text| text == "good");
     });
-    println!("the valid edit took {took:?}, with a limit of {limit:?}");
-    assert!(took < limit);
+    assert!(took < limit, "{took:?}, with a limit of {limit:?}");
     for attacker in attackers {
         attacker.join().expect("an attacker");
     }
