@@ -87,8 +87,7 @@ if [ "$(stat -f -c %T "$work")" = overlayfs ]; then mount -t tmpfs tmpfs "$work/
 if [ "$NODE_COUNT" = 1 ] && [ -z "${NODE_KERNEL:-}" ]; then
   ip link add node0 type veth peer name node1
   ip link set node1 up
-  # Without a cgroup, each thread can have the CPU weight of all Pods together, so concurrent tests starve the Pods.
-  enter_cpu_cgroup "$NODE_CGROUP-host"
+  enter_cpu_cgroup "$NODE_CGROUP-components"
 else
   # Without a fixed address, the bridge's address can change when a node loses power.
   ip link add node0 address 02:00:c0:a8:c7:00 type bridge
@@ -154,4 +153,11 @@ else
 fi
 await "every node is ready" 90 "$KUBECTL" wait --for=condition=Ready node "${names[@]}" --timeout=1s
 await "the default ServiceAccount exists" 60 "$KUBECTL" get serviceaccount default
+if [ "${names[*]}" = node ]; then
+  # Concurrent tests poll with all the CPU time that they can get. They must not delay the Pods, or the components that
+  # update endpoints, because a drain would then time out.
+  set_cpu_weight "$NODE_CGROUP" 2
+  set_cpu_weight "$NODE_CGROUP-components" 2
+  enter_cpu_cgroup "$NODE_CGROUP-command"
+fi
 "$@"
