@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use super::SETUP_TIMEOUT;
 use super::kubesup::Kubesup;
 
 /// The field of `schedstat` with the time that a thread has run.
@@ -36,6 +37,7 @@ pub fn time_exit_without_cpu_wait(kubesup: &mut Kubesup) -> (i32, Duration) {
     let mut after = before;
     // Sample repeatedly, because the statistics of a thread disappear when the thread exits.
     while !kubesup.exits_within(Duration::from_millis(10)) {
+        assert!(start.elapsed() < SETUP_TIMEOUT, "kubesup does not exit");
         after = after.max(all_delays());
     }
     let elapsed = start.elapsed();
