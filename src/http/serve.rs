@@ -157,7 +157,13 @@ impl Acceptor<'_> {
                     let behind = (1..limits.accept_batch()).map_while(|_| listener.accept().now_or_never());
                     self.admit_until_error(iter::once(first).chain(behind));
                 },
-                Some(slot) = self.connections.next() => self.slots.release(&slot),
+                Some(slot) = self.connections.next() => {
+                    self.slots.release(&slot);
+                    // Serve every ready connection, or a probe waits for one batch of accepts for each earlier connection.
+                    while let Some(Some(slot)) = self.connections.next().now_or_never() {
+                        self.slots.release(&slot);
+                    }
+                },
                 () = sleep_until(self.resume), if paused => {}
             }
         }
