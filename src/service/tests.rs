@@ -357,6 +357,9 @@ fn failed_demotion_write_kills_program_and_exits() {
     simulator.advance(11 * S);
     assert!(simulator.killed.contains(&Hook::Run));
     assert!(simulator.service.is_stopping());
+    let logged = simulator.logged("cannot apply the configuration for demotion");
+    assert_eq!(logged.len(), 1, "{logged:?}");
+    assert!(logged[0].contains("the disk is full"), "{logged:?}");
 }
 
 #[test]

@@ -127,7 +127,7 @@ pub(crate) enum Output {
     /// The program has loaded the attempted ConfigMaps, so a health check is due.
     CheckHealth,
     /// The files for the demotion in this term cannot be written, and the program may be running.
-    DemotionFailed(u64),
+    DemotionFailed(u64, UpdateError),
     /// kubesup must exit with this status before the first start.
     CannotStart {
         errors: Vec<String>,

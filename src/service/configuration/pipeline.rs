@@ -606,7 +606,7 @@ impl Configuration {
         if let Purpose::Demotion(term) = update.purpose {
             self.demotion = Demotion::Settled;
             if self.startup.gate() == StartGate::Open {
-                self.outputs.push(Output::DemotionFailed(term));
+                self.outputs.push(Output::DemotionFailed(term, error));
             }
         } else if self.is_task(facts.observed) {
             let (errors, code) = (error.lines(), EX_CONFIG);

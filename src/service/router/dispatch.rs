@@ -9,6 +9,7 @@ use kubesup_state::{Part, Progress};
 
 use super::Service;
 use crate::configuration::{self, Conclusion, EX_CONFIG};
+use crate::error::UpdateError;
 use crate::history::Edited;
 use crate::leadership::InputSource;
 use crate::paths::user_toml;
@@ -84,7 +85,7 @@ impl Service {
                 self.feed(Event::Delivered { delivery, change });
             }
             From::CheckHealth => self.feed(Event::CheckHealth),
-            From::DemotionFailed(term) => self.demotion_failed(term),
+            From::DemotionFailed(term, error) => self.demotion_failed(term, &error),
             From::CannotStart { errors, code } => self.cannot_start(&errors, code),
             From::StartTimedOut(timeout) => {
                 let mut errors = vec![format!(
@@ -213,10 +214,12 @@ impl Service {
     }
 
     /// Exits after a failed demotion render, because the files on disk would make the program the leader again.
-    fn demotion_failed(&mut self, term: u64) {
-        let line = LogRecord::error(
-            "cannot render the configuration for demotion, killing the program and exiting",
-        );
+    fn demotion_failed(&mut self, term: u64, error: &UpdateError) {
+        // Rejections are not logged during shutdown, so this is the only record of the cause.
+        let line = LogRecord::error(format!(
+            "cannot apply the configuration for demotion, killing the program and exiting: {}",
+            error.lines().join("; ")
+        ));
         self.log(line.with("term", term));
         self.feed(Event::KillProgram);
         let signal = self.lifecycle.initiating_signal();
