@@ -319,6 +319,22 @@ fn workload_values_override_chart_fields() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
+fn chart_has_readiness_probe_of_project_unless_values_have_one() {
+    let probe = |container: Value| {
+        let objects = render_minimal_chart(&json!({"workload": {"container": container}}));
+        let pod = &find_object(&objects, "StatefulSet", "shop-main")["spec"]["template"]["spec"];
+        pod["containers"][0]["readinessProbe"].clone()
+    };
+    assert_eq!(
+        probe(json!({"workingDir": "/"})),
+        json!({"httpGet": {"path": "/readyz", "port": 9631}, "periodSeconds": 1, "timeoutSeconds": 5, "failureThreshold": 1})
+    );
+    let own = json!({"tcpSocket": {"port": 80}});
+    assert_eq!(probe(json!({"readinessProbe": own})), own);
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
 fn chart_treats_null_workload_maps_as_empty() {
     let nulls = json!({"annotations": null, "container": null, "pod": null, "spec": null});
     let rendered = render_minimal_chart(&json!({"workload": nulls}));

@@ -9,6 +9,11 @@
 {{- if ne $w.kind "StatefulSet" }}{{ $_ := set $annotations "kubesup.dev/service" (printf "%s-peers" $release) }}{{ end }}
 {{- end }}
 {{- $container := mergeOverwrite (dict "name" "main" "image" (required "workload.image is required: set it to the image of your program" $w.image)) (deepCopy (default dict $w.container)) }}
+{{- /* kubesup outlives a failed program, so a Pod without a probe would stay ready. A probe in the values replaces this
+       probe as a whole, because a probe can have only one handler. */}}
+{{- if not (hasKey (default dict $w.container) "readinessProbe") }}
+{{- $_ := set $container "readinessProbe" (dict "httpGet" (dict "path" "/readyz" "port" 9631) "periodSeconds" 1 "timeoutSeconds" 5 "failureThreshold" 1) }}
+{{- end }}
 {{- with $w.args }}{{ $_ := set $container "args" . }}{{ end }}
 {{- if .Values.components.initContainer }}{{ $_ := set $container "command" (concat (list "/kubesup/kubesup" "run" "--") (default list $container.command)) }}{{ end }}
 {{- $pod := mergeOverwrite (dict "serviceAccountName" (printf "%s-kubesup" $release) "enableServiceLinks" false) (deepCopy (default dict $w.pod)) }}
