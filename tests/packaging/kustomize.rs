@@ -335,6 +335,18 @@ fn chart_has_readiness_probe_of_project_unless_values_have_one() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
+fn chart_manages_pods_in_parallel_by_default() {
+    let policy = |spec: Value| {
+        let objects = render_minimal_chart(&json!({"workload": {"spec": spec}}));
+        find_object(&objects, "StatefulSet", "shop-main")["spec"]["podManagementPolicy"].clone()
+    };
+    assert_eq!(policy(json!({})), "Parallel");
+    let ordered = json!({"podManagementPolicy": "OrderedReady"});
+    assert_eq!(policy(ordered), "OrderedReady");
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
 fn chart_treats_null_workload_maps_as_empty() {
     let nulls = json!({"annotations": null, "container": null, "pod": null, "spec": null});
     let rendered = render_minimal_chart(&json!({"workload": nulls}));

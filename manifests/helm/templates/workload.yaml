@@ -44,7 +44,11 @@
 {{- end }}
 {{- $spec := dict "selector" (dict "matchLabels" (deepCopy $labels)) "template" (dict "metadata" (dict "labels" $labels "annotations" (mergeOverwrite $annotations (default dict $w.annotations))) "spec" $pod) }}
 {{- if ne $w.kind "DaemonSet" }}{{ $_ := set $spec "replicas" $w.replicas }}{{ end }}
-{{- if eq $w.kind "StatefulSet" }}{{ $_ := set $spec "serviceName" (printf "%s-peers" $release) }}{{ end }}
+{{- if eq $w.kind "StatefulSet" }}
+{{- $_ := set $spec "serviceName" (printf "%s-peers" $release) }}
+{{- /* With OrderedReady, a rollback does not replace a Pod that never became ready. */}}
+{{- $_ := set $spec "podManagementPolicy" "Parallel" }}
+{{- end }}
 {{- $spec = mergeOverwrite $spec (default dict $w.spec) }}
 {{- /* A null value removes a field. */}}
 {{- range $key, $value := $spec }}{{ if kindIs "invalid" $value }}{{ $_ := unset $spec $key }}{{ end }}{{ end }}
