@@ -5,6 +5,7 @@ mod directory;
 mod gateway;
 mod hosts;
 mod install;
+mod port;
 mod source;
 mod tasks;
 mod termination_message;
@@ -24,13 +25,13 @@ use kubesup_settings::{Settings, resolve};
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
 use kubesup_supervisor::{Dependencies, Handle, Host};
+use port::Port;
 use rustix::process::DumpableBehavior;
 use source::{StateSource, WatchStart};
 use tasks::Tasks;
 pub use termination_message::{variable_name, write as write_termination_message};
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::warn;
 
 /// Prepares the process, supervises the service, and returns the exit code.
 pub fn run(arguments: Arguments, directory: Option<&Path>) -> Result<i32, StartError> {
@@ -100,25 +101,20 @@ async fn supervise(
     let store = Store::new(source.identity(), layers).with_addresses(hosts::pod_ips(pod_ip));
     let metrics = Metrics::new();
     let (supervisor, channels) = Handle::new(store.watches().clone(), metrics.clone());
-    let http = listen(&settings)?;
-    let address = http
-        .as_ref()
-        .and_then(|listener| listener.local_addr().ok());
-    let gateway = gateway::GatewaySources {
-        snapshots: supervisor.snapshots_rx.clone(),
-        metrics,
-        watches: gateway::watches(source.freshness(), source.identity()),
-    };
+    let open = |listen| Port::open(&listen, &source);
+    let http = settings.listen_http.map(open).transpose()?;
+    let address = http.as_ref().and_then(Port::address);
+    let gateway = gateway::GatewaySources::new(supervisor.snapshots_rx.clone(), metrics, &source);
     serve_control_socket(
         &settings.root,
         gateway.clone().local(),
         &supervisor,
         &mut tasks,
     );
-    if let Some(listener) = http {
+    if let Some(port) = http {
         let gateway = gateway.open(&process_env, &source, &settings)?;
         let shutdown = tasks.shutdown.clone();
-        tasks.spawn("http", kubesup_http::serve(listener, gateway, shutdown));
+        tasks.spawn("http", port.serve(gateway, shutdown));
         // Start serving before building the client, which may block on file reads.
         tokio::task::yield_now().await;
     }
@@ -203,18 +199,6 @@ fn prepare_host(arguments: &Arguments, settings: &Settings) -> Host {
 /// Returns a random value that identifies this kubesup process.
 fn nonce() -> String {
     format!("{:016x}", fastrand::u64(..))
-}
-
-fn listen(settings: &Settings) -> Result<Option<TcpListener>, StartError> {
-    let Some(listen) = &settings.listen_http else {
-        return Ok(None);
-    };
-    let listener =
-        kubesup_http::bind(listen).map_err(|error| StartError::Unavailable(error.to_string()))?;
-    if let Ok(address) = listener.local_addr() {
-        info!(version = env!("CARGO_PKG_VERSION"), %address, "serving HTTP");
-    }
-    Ok(Some(listener))
 }
 
 /// Serves the control socket for commands such as `kubesup status`. Supervision continues if the socket cannot be

@@ -1,5 +1,7 @@
 //! Configures the HTTP gateway at startup: the token, redaction and data sources.
 
+use std::sync::Arc;
+
 use kubesup_cluster::freshness::Freshness;
 use kubesup_http::auth::Access;
 use kubesup_http::status::{WatchAge, Watches};
@@ -22,18 +24,35 @@ const REDACT_VARIABLE: &str = "HAB_FEAT_REDACT_HTTP";
 /// The data sources of the gateway.
 #[derive(Clone)]
 pub(super) struct GatewaySources {
-    pub(super) snapshots: watch::Receiver<Snapshot>,
-    pub(super) metrics: Metrics,
-    pub(super) watches: Watches,
+    snapshots: watch::Receiver<Snapshot>,
+    metrics: Metrics,
+    watches: Watches,
+    /// This Pod, such as `shop/demo-0`.
+    pod: Arc<str>,
 }
 
 impl GatewaySources {
+    pub(super) fn new(
+        snapshots: watch::Receiver<Snapshot>,
+        metrics: Metrics,
+        source: &StateSource,
+    ) -> GatewaySources {
+        let identity = source.identity();
+        GatewaySources {
+            snapshots,
+            metrics,
+            pod: format!("{}/{}", identity.namespace, identity.pod_name).into(),
+            watches: watches(source.freshness(), identity),
+        }
+    }
+
     /// Builds the unrestricted gateway for the control socket. Its clients can already read the rendered files.
     pub(super) fn local(self) -> Gateway {
         Gateway {
             snapshots: self.snapshots,
             metrics: self.metrics,
             watches: self.watches,
+            pod: self.pod,
             access: None,
             tls: None,
             redaction: Redaction::Plain,
@@ -72,6 +91,7 @@ impl GatewaySources {
             snapshots: self.snapshots,
             metrics: self.metrics,
             watches: self.watches,
+            pod: self.pod,
             access,
             tls,
             redaction: if redact.is_empty() {
@@ -84,7 +104,7 @@ impl GatewaySources {
 }
 
 /// Returns a callback that reports the current age of each watch.
-pub(super) fn watches(freshness: watch::Receiver<Freshness>, identity: PodIdentity) -> Watches {
+fn watches(freshness: watch::Receiver<Freshness>, identity: PodIdentity) -> Watches {
     Watches::new(move || {
         let now = Instant::now();
         let all = freshness.borrow();

@@ -1,10 +1,18 @@
-//! Reads this Pod's addresses from the hosts file that the kubelet writes before it starts a container.
+//! Reads this Pod's network from the hosts file that the kubelet writes before it starts a container.
 
 use std::net::IpAddr;
 
+const HOSTS: &str = "/etc/hosts";
+
+/// Returns whether the Pod has `hostNetwork`. kubesup needs this fact before it has read the Pod.
+pub(super) fn is_host_network() -> bool {
+    let text = std::fs::read_to_string(HOSTS).unwrap_or_default();
+    text.starts_with("# Kubernetes-managed hosts file (host network).")
+}
+
 /// Returns the Pod's addresses, with the primary address first. `given` takes precedence if the file disagrees.
 pub(super) fn pod_ips(given: Option<IpAddr>) -> Vec<IpAddr> {
-    let listed = parse(&std::fs::read_to_string("/etc/hosts").unwrap_or_default());
+    let listed = parse(&std::fs::read_to_string(HOSTS).unwrap_or_default());
     match given {
         Some(given) if listed.first() != Some(&given) => vec![given],
         _ => listed,

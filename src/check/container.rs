@@ -19,7 +19,6 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = unrendered_expressions(target, &command);
     findings.extend(signal_to_shell(target, &command));
     findings.extend(copy_from_other_image(target.subject));
-    findings.extend(sysctl_with_host_network(target.subject));
     findings
 }
 
@@ -101,24 +100,5 @@ fn copy_from_other_image(subject: &Subject) -> Option<Finding> {
         Finding::new(Rule::CopyImage, text)
             .with_key(format!("initContainers[{name}].image"))
             .with_suggestion(&[fix]),
-    )
-}
-
-/// Reports a network sysctl, such as the one that `kubesup init` adds for a low port, in a Pod on the node's network.
-fn sysctl_with_host_network(subject: &Subject) -> Option<Finding> {
-    let spec = subject.pod.spec.as_ref()?;
-    if spec.host_network != Some(true) {
-        return None;
-    }
-    let mut sysctls = spec.security_context.as_ref()?.sysctls.iter().flatten();
-    let name = &sysctls.find(|it| it.name.starts_with("net."))?.name;
-    let text = format!("Kubernetes rejects the sysctl {name} in a Pod with hostNetwork");
-    Some(
-        Finding::new(Rule::HostNetworkSysctl, text)
-            .with_key("securityContext.sysctls")
-            .with_suggestion(&[
-                "remove hostNetwork, and publish the port on the node with the container's hostPort",
-                "or remove the sysctl; for a port below 1024, then start as root, as with kubesup init --user 0",
-            ]),
     )
 }

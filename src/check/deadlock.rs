@@ -5,6 +5,7 @@ use std::path::Path;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Probe;
 use kubesup_settings::Key;
+use kubesup_state::pod::probes::PATHS as PROBE_PATHS;
 use kubesup_state::{Replicas, pod};
 
 use crate::finding::Finding;
@@ -14,9 +15,6 @@ use crate::target::Target;
 /// The paths that return 503 at least until the cluster state has synced.
 const BLOCKING_PATHS: [&str; 3] = ["/services", "/census", "/readyz"];
 
-/// The paths that kubesup provides for probes.
-const PROBE_PATHS: [&str; 2] = ["/readyz", "/livez"];
-
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = probes(target);
     findings.extend(min_members(target));
@@ -25,8 +23,7 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
 
 /// Reports probes with which the kubelet kills the container while kubesup waits, and probes on the wrong port.
 fn probes(target: &Target<'_>) -> Vec<Finding> {
-    let (Some(container), Some(listen)) = (target.subject.manifest(), target.settings.listen_http)
-    else {
+    let Some(container) = target.subject.manifest() else {
         return Vec::new();
     };
     // The startup probe of a sidecar delays the other containers until the program is ready.
@@ -41,24 +38,35 @@ fn probes(target: &Target<'_>) -> Vec<Finding> {
     let has_own_paths = check.is_some_and(|it| PROBE_PATHS.iter().any(|path| it.contains(path)));
     let finding = |(field, probe, must_not_wait): (&str, &Option<Probe>, bool)| {
         let probe = probe.as_ref()?;
-        let path = probe.http_get.as_ref()?.path.as_ref()?.split('?').next()?;
-        let (port, own_port) = (pod::probes::port(probe, container)?, listen.port());
-        let is_blocking = BLOCKING_PATHS
-            .iter()
-            .any(|it| Path::new(path).starts_with(it));
-        let finding = if port == own_port && must_not_wait && is_blocking {
+        let deadlock = |path: &str| {
+            let is_blocking = BLOCKING_PATHS
+                .iter()
+                .any(|it| Path::new(path).starts_with(it));
             let text = format!(
                 "{field} on {path}: this path fails while kubesup waits for the group, the configuration or the \
                  program, so the kubelet kills the container"
             );
-            Finding::new(Rule::ProbeDeadlock, text)
-                .with_suggestion(&["use the path /livez, or probe the program's own port"])
-        } else if port != own_port && PROBE_PATHS.contains(&path) && !has_own_paths {
-            let text = format!("{field} on {path} uses port {port}, but kubesup's is {own_port}");
-            let fix = "change the port, or, if the program has this path too, use it in kubesup.dev/health-check";
-            Finding::new(Rule::ProbePort, text).with_suggestion(&[fix])
+            (must_not_wait && is_blocking).then(|| {
+                Finding::new(Rule::ProbeDeadlock, text)
+                    .with_suggestion(&["use the path /livez, or probe the program's own port"])
+            })
+        };
+        let finding = if let Some(path) = pod::probes::socket_path(probe) {
+            deadlock(path)?
         } else {
-            return None;
+            let path = probe.http_get.as_ref()?.path.as_ref()?.split('?').next()?;
+            let port = pod::probes::port(probe, container)?;
+            let own_port = target.settings.listen_http?.port();
+            if port == own_port {
+                deadlock(path)?
+            } else if PROBE_PATHS.contains(&path) && !has_own_paths {
+                let text =
+                    format!("{field} on {path} uses port {port}, but kubesup's is {own_port}");
+                let fix = "change the port, or, if the program has this path too, use it in kubesup.dev/health-check";
+                Finding::new(Rule::ProbePort, text).with_suggestion(&[fix])
+            } else {
+                return None;
+            }
         };
         Some(finding.with_key(target.subject.container_field(field)))
     };

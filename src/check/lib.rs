@@ -12,6 +12,7 @@ mod entrypoint;
 mod files;
 mod finding;
 mod hashed_name;
+mod host_network;
 mod manifests;
 pub mod rbac;
 mod report;
@@ -54,6 +55,7 @@ pub fn check(target: &Target<'_>) -> Vec<Finding> {
     findings.extend(files::findings(target));
     findings.extend(volumes::findings(target));
     findings.extend(container::findings(target));
+    findings.extend(host_network::findings(target));
     findings.extend(deadlock::findings(target));
     target.subject.attach_to(&mut findings);
     findings

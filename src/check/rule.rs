@@ -90,6 +90,7 @@ rules! {
     RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a check, a confirmation of its reload, or a reload for a ConfigMap of files, so an edit becomes stable only after a program has started with it";
     LeaderHealthCheck "leader-health-check" Warning "A leader has no health check, or one that only tests a port, so it keeps the Lease if its program hangs";
     LeaderCheckSetting "leader-check-setting" Warning "A leader has the `check` setting, which cannot test the leader's files on a follower";
+    HostNetworkProbe "host-network-probe" Error "A Pod with `hostNetwork` has a probe on kubesup's port, where the kubesup of another Pod can respond";
     // The Pod never starts.
     NotInstalled "not-installed" Error "No init container provides the kubesup executable";
     HostNetworkSysctl "host-network-sysctl" Error "A Pod with `hostNetwork` sets a network sysctl, which Kubernetes rejects";

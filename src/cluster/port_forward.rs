@@ -17,6 +17,7 @@ use kube::api::{ListParams, LogParams};
 use kube::client::UpgradeConnectionError;
 use kube::{Api, Client};
 use kubesup_rollout::WorkloadRef;
+use kubesup_settings::Key;
 use tokio::io::DuplexStream;
 use tokio::time::timeout;
 
@@ -280,7 +281,8 @@ impl Cluster {
     }
 }
 
-/// Returns the port of the `/readyz` or `/livez` probe of the container that runs kubesup, or the default port.
+/// Returns the port of the container that runs kubesup: from its `/readyz` or `/livez` probe, from its
+/// `KUBESUP_LISTEN_HTTP` variable, or the default port.
 ///
 /// Never uses the probe of a container that may be another program, because the request contains the token.
 pub fn port(pod: &Pod) -> u16 {
@@ -291,10 +293,17 @@ pub fn port(pod: &Pod) -> u16 {
     let all: Vec<&Container> = spec.containers.iter().chain(sidecars).collect();
     let is_own = |container: &&Container| all.len() == 1 || runs_kubesup(container);
     let own = all.iter().copied().find(is_own);
-    own.and_then(port_of).unwrap_or(PORT)
+    own.and_then(|own| probed_port(own).or_else(|| variable_port(own)))
+        .unwrap_or(PORT)
 }
 
-fn port_of(container: &Container) -> Option<u16> {
+fn variable_port(container: &Container) -> Option<u16> {
+    let name = Key::ListenHttp.environment_name();
+    let variable = container.env.iter().flatten().rfind(|it| it.name == name)?;
+    variable.value.as_ref()?.rsplit(':').next()?.parse().ok()
+}
+
+fn probed_port(container: &Container) -> Option<u16> {
     let probes = [
         &container.readiness_probe,
         &container.liveness_probe,
@@ -366,6 +375,15 @@ mod tests {
             9631
         );
         assert_eq!(with(json!({"tcpSocket": {"port": 1}})), 9631);
+    }
+
+    #[test]
+    fn port_comes_from_variable_without_http_probe() {
+        for (value, expected) in [("127.0.0.1:9000", 9000), ("9001", 9001), ("none", 9631)] {
+            let env = json!([{"name": "KUBESUP_LISTEN_HTTP", "value": value}]);
+            let pod = pod(json!({"spec": {"containers": [{"name": "a", "env": env}]}}));
+            assert_eq!(port(&pod), expected, "{value}");
+        }
     }
 
     #[test]

@@ -1,9 +1,11 @@
-//! Validates the `Host` header of loopback requests to prevent DNS rebinding attacks.
+//! Rejects requests that are meant for another server: another Pod on the node's network or, in a DNS rebinding
+//! attack, another host.
 
 use std::net::{IpAddr, SocketAddr};
 
 use http::uri::Authority;
 use http::{StatusCode, header};
+use kubesup_service::status_body::POD_HEADER;
 
 use super::reply::{self, HttpResponse};
 
@@ -33,6 +35,13 @@ impl AllowedHosts {
         }
         Some(reply::empty(StatusCode::FORBIDDEN))
     }
+}
+
+/// Returns a 421 response if the request names another Pod than `pod`.
+pub(super) fn misdirected<B>(request: &http::Request<B>, pod: &str) -> Option<HttpResponse> {
+    let named = request.headers().get(POD_HEADER)?;
+    let problem = "the request names another Pod";
+    (named != pod).then(|| reply::error(StatusCode::MISDIRECTED_REQUEST, problem))
 }
 
 /// Returns whether every host in the request is a loopback host. Browsers always send a host.

@@ -34,6 +34,7 @@ mod write_timeout;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use auth::Access;
 use connection_limit::ConnectionLimits;
@@ -65,6 +66,8 @@ pub struct Gateway {
     pub redaction: Redaction,
     /// The TLS configuration. `None` serves plain HTTP.
     pub tls: Option<Tls>,
+    /// This Pod, such as `shop/demo-0`. A request that names another Pod is rejected.
+    pub pod: Arc<str>,
 }
 
 /// Whether the API hides the configuration and group-wide data (`HAB_FEAT_REDACT_HTTP`).
@@ -87,6 +90,13 @@ pub struct BindError {
     source: io::Error,
 }
 
+impl BindError {
+    /// Returns the address if another socket is using it.
+    pub fn busy_address(&self) -> Option<SocketAddr> {
+        (self.source.kind() == io::ErrorKind::AddrInUse).then_some(self.address)
+    }
+}
+
 /// Returns a hint to append to an "address in use" error.
 fn port_hint(source: &io::Error) -> &'static str {
     match source.kind() {
@@ -107,8 +117,9 @@ impl Gateway {
         let hosts = at.and_then(AllowedHosts::of);
         let access = self.access.clone().map(Arc::new);
         let tls = self.tls.take();
+        let pod = Arc::clone(&self.pod);
         let responses = Arc::new(Responses::new(self, access.clone(), limits));
-        (routes::router(responses, access, hosts), tls)
+        (routes::router(responses, access, hosts, pod), tls)
     }
 
     /// Builds the router for the control socket, whose clients have full access.
@@ -117,8 +128,9 @@ impl Gateway {
         control_requests: mpsc::Sender<ControlMessage>,
         limits: ConnectionLimits,
     ) -> MeteredRouter {
+        let pod = Arc::clone(&self.pod);
         let responses = Arc::new(Responses::new(self, None, limits));
-        let mut counted = routes::router(Arc::clone(&responses), None, None);
+        let mut counted = routes::router(Arc::clone(&responses), None, None, pod);
         counted.router = counted
             .router
             .merge(control::routes(responses, control_requests));
@@ -153,6 +165,21 @@ pub fn bind(listen: &Listen) -> Result<TcpListener, BindError> {
                 _ => bind_at(SocketAddr::from((Ipv4Addr::UNSPECIFIED, *port))),
             })
         }
+    }
+}
+
+/// How often kubesup tries to bind a port that another Pod holds.
+///
+/// Commands cannot reach the Pod during this time after the previous Pod has exited.
+const BIND_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Binds the listener as soon as the address is free.
+pub async fn bind_when_free(address: SocketAddr) -> TcpListener {
+    loop {
+        if let Ok(listener) = bind_at(address) {
+            return listener;
+        }
+        tokio::time::sleep(BIND_INTERVAL).await;
     }
 }
 

@@ -31,6 +31,7 @@ pub(super) fn router(
     responses: Arc<Responses>,
     access: Option<Arc<Access>>,
     hosts: Option<AllowedHosts>,
+    pod: Arc<str>,
 ) -> MeteredRouter {
     let mut router = Router::new()
         .route("/", resource(root))
@@ -74,6 +75,7 @@ pub(super) fn router(
         router,
         metrics,
         hosts,
+        pod,
     }
 }
 

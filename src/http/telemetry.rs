@@ -16,7 +16,7 @@ use kubesup_service::snapshot::{RevisionInfo, RevisionStates, Snapshot, TrackedR
 use tokio::time::Instant;
 use tower::Service;
 
-use super::host::AllowedHosts;
+use super::host::{self, AllowedHosts};
 use super::readiness;
 use super::reply::HttpResponse;
 use super::status::Watches;
@@ -56,6 +56,8 @@ pub(super) struct MeteredRouter {
     /// In an `Arc`, because each request clones this field and cloning `Metrics` clones every metric.
     pub(super) metrics: Arc<Metrics>,
     pub(super) hosts: Option<AllowedHosts>,
+    /// This Pod, such as `shop/demo-0`.
+    pub(super) pod: Arc<str>,
 }
 
 impl<B> Service<Request<B>> for MeteredRouter
@@ -72,10 +74,11 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> MeteredFuture {
+        let rejection = self.hosts.and_then(|hosts| hosts.rejection(&request));
         MeteredFuture {
             route: route(request.uri().path()),
             begin: Instant::now(),
-            response: match self.hosts.and_then(|hosts| hosts.rejection(&request)) {
+            response: match rejection.or_else(|| host::misdirected(&request, &self.pod)) {
                 Some(rejection) => Either::Right(ready_with(Ok(rejection))),
                 None => Either::Left(self.router.call(request)),
             },

@@ -37,6 +37,7 @@ impl Api {
     pub fn with_token(snapshot: Snapshot, token: &[u8]) -> Api {
         let (sender, snapshots) = watch::channel(snapshot);
         let gateway = Gateway {
+            pod: "shop/demo-0".into(),
             snapshots,
             metrics: Metrics::new(),
             watches: pod_watch(),

@@ -99,6 +99,7 @@ impl TestRouter {
     ) -> TestRouter {
         let (snapshots, readers) = watch::channel(snapshot);
         let gateway = Gateway {
+            pod: "shop/demo-0".into(),
             snapshots: readers,
             metrics: Metrics::new(),
             watches,
@@ -194,6 +195,7 @@ pub(super) async fn while_serving<T>(tls: Option<Tls>, act: impl AsyncFnOnce(u16
     let port = listener.local_addr().expect("an address").port();
     let (_snapshots, readers) = watch::channel(fixture::demo().snapshot());
     let gateway = Gateway {
+        pod: "shop/demo-0".into(),
         snapshots: readers,
         metrics: Metrics::new(),
         watches: Watches::new(Vec::new),

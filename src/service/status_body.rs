@@ -7,6 +7,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+/// The request header that names the only Pod that may respond, such as `shop/demo-0`. Another Pod responds with 421.
+///
+/// The Pods with `hostNetwork` on a node share their addresses, so a connection can reach any of them.
+pub const POD_HEADER: &str = "kubesup-pod";
+
 /// The status of a supervisor.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]

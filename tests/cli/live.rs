@@ -63,10 +63,43 @@ fn status_reports_readiness_without_http_port() {
 }
 
 #[test]
+fn probe_follows_readiness_and_ignores_rejected_edit() {
+    let dir = demo_package();
+    dir.write(
+        "hooks/health-check",
+        "#!/bin/sh\ncat $(dirname $0)/../var/sick 2>&1 && exit 2\nexit 0\n",
+    );
+    let kubesup = demo(&dir).flag("--health-check-interval", "1s").start();
+    kubesup.wait_ready();
+    dir.write("config/broken.conf", "{{#if");
+    wait_until(
+        "the edit is rejected",
+        || kubesup.run_subcommand(&["status"]),
+        |status| status.code == Some(1),
+    );
+    assert_outcome(&kubesup.run_subcommand(&["probe", "/readyz"]), 0, "ok");
+
+    std::fs::write(kubesup.file("var/sick"), "private\n").expect("a file");
+    let failed = wait_until(
+        "the probe fails",
+        || kubesup.run_subcommand(&["probe", "/readyz"]),
+        |probe| probe.code == Some(1),
+    );
+    // The kubelet copies the output to an Event.
+    assert!(!format!("{failed:?}").contains("private"), "{failed:?}");
+    assert_outcome(&kubesup.run_subcommand(&["probe", "/livez"]), 0, "ok");
+}
+
+#[test]
 fn missing_supervisor_is_reported_with_fix() {
     let empty_root = tempfile::tempdir().expect("a root");
     let root = empty_root.path().display().to_string();
-    for args in [&["status"][..], &["history"], &["restart"]] {
+    for args in [
+        &["status"][..],
+        &["history"],
+        &["restart"],
+        &["probe", "/livez"],
+    ] {
         let outcome = crate::support::kubesup::command(&[args, &["--root", &root]].concat(), &[]);
         assert_outcome(&outcome, 2, "cannot find a running supervisor in ");
         assert!(outcome.log.contains("--root"), "{outcome:?}");

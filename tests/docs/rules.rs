@@ -45,6 +45,9 @@ const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the
 const NEEDS_NODE: &str =
     "requires a kubelet; `make test-node-short` runs the command from its page";
 
+/// The reason for skipping the commands of the guide for node agents.
+const NEEDS_NODES: &str = "requires three nodes; `make test-node` runs the command from its page";
+
 /// The reason for skipping the commands that change the password of the Redis example.
 const NEEDS_REDIS: &str = "requires a kubelet; `make compare-failover` runs the command";
 
@@ -94,6 +97,14 @@ const COMMANDS: &[(&str, Mode)] = &[
         Mode::Skip(NEEDS_NODE),
     ),
     ("kubesup leader show --service web", Mode::Skip(NEEDS_NODE)),
+    ("kubesup init dns ", Mode::Skip(NEEDS_NODES)),
+    ("kubesup status daemonset/dns", Mode::Skip(NEEDS_NODES)),
+    (
+        "kubesup rollout status daemonset/dns ",
+        Mode::Skip(NEEDS_NODES),
+    ),
+    ("kubectl delete pods --selector ", Mode::Skip(NEEDS_NODES)),
+    ("kubectl delete node ", Mode::Skip(NEEDS_NODES)),
     ("touch ", Mode::Skip(NEEDS_NODE)),
     ("kubesup init worker ", Mode::Skip(NEEDS_NODE)),
     ("kubesup rbac -k worker ", Mode::Skip(NEEDS_NODE)),
@@ -213,7 +224,7 @@ pub enum BlockKind {
     DemoExcerpt,
     /// A part of the `/services` response, which `tests/node/readme.sh` compares with the real response.
     Services,
-    /// A part of a project, which `tests/node/readme.sh` deploys.
+    /// A part of a project, which `tests/node/readme.sh` or `tests/node/agent.sh` deploys.
     Project,
     /// A file for another tool. It is not tested.
     OtherTool,

@@ -2,6 +2,7 @@
 
 mod auth;
 mod history;
+mod host_network;
 mod openapi;
 mod page;
 mod services;

@@ -148,6 +148,12 @@ prepare_habitat() {
   database=$("$here/habitat/image.sh" database "$images")
   habitat_images="$images/kubesup.tar $proxy $database"
 }
+# Builds the image for tests/node/agent.sh.
+prepare_agent() {
+  prepare_registry
+  NODE_UNBOUND=$("$here/rootfs.sh" unbound SIGTERM /usr/sbin/unbound unbound ldnsutils busybox)
+  export NODE_UNBOUND
+}
 prepare_etcd() { etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server etcd-client grep sed); }
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
@@ -158,6 +164,9 @@ if [ $# -gt 1 ]; then
   elif [ "$1" -ef "$here/etcd.sh" ]; then
     prepare_etcd
     NODE_IMAGES=$etcd
+  elif [ "$1" -ef "$here/agent.sh" ]; then
+    prepare_agent
+    export NODE_COUNT=3 NODE_IMAGES="$images/kubesup.tar $NODE_UNBOUND"
   elif [ "$1" -ef "$here/habitat.sh" ]; then
     prepare_habitat
     NODE_IMAGES=$habitat_images
@@ -226,6 +235,11 @@ echo "# Habitat packages"
 prepare_habitat
 NODE_IMAGES=$habitat_images "$here/node.sh" "$here/habitat.sh"
 assert_no_leaks "the Habitat tests"
+
+echo "# a node agent on three nodes"
+prepare_agent
+NODE_COUNT=3 NODE_IMAGES="$images/kubesup.tar $NODE_UNBOUND" "$here/node.sh" "$here/agent.sh"
+assert_no_leaks "the node agent tests"
 
 echo "# the etcd example"
 prepare_etcd

@@ -30,15 +30,24 @@ pub struct PortForwardServer {
 
 impl PortForwardServer {
     pub fn start(pods: Vec<ForwardedPod>) -> PortForwardServer {
-        PortForwardServer::serve(pods, None)
+        PortForwardServer::serve(pods, None, false)
+    }
+
+    /// Like `start`, but the Pods have `hostNetwork`.
+    pub fn on_host_network(pods: Vec<ForwardedPod>) -> PortForwardServer {
+        PortForwardServer::serve(pods, None, true)
     }
 
     /// Like `start`, but reads all objects from a real API server.
     pub fn in_front_of(client: Client, pods: Vec<ForwardedPod>) -> PortForwardServer {
-        PortForwardServer::serve(pods, Some(client))
+        PortForwardServer::serve(pods, Some(client), false)
     }
 
-    fn serve(pods: Vec<ForwardedPod>, upstream: Option<Client>) -> PortForwardServer {
+    fn serve(
+        pods: Vec<ForwardedPod>,
+        upstream: Option<Client>,
+        host_network: bool,
+    ) -> PortForwardServer {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
         let dir = tempfile::tempdir().expect("a directory");
@@ -51,7 +60,9 @@ impl PortForwardServer {
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let (pods, upstream) = (Arc::clone(&pods), upstream.clone());
-                std::thread::spawn(move || handle_connection(stream, &pods, upstream));
+                std::thread::spawn(move || {
+                    handle_connection(stream, &pods, upstream, host_network)
+                });
             }
         });
         PortForwardServer { dir }
@@ -63,7 +74,12 @@ impl PortForwardServer {
 }
 
 /// Handles one request for each connection.
-fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod], upstream: Option<Client>) {
+fn handle_connection(
+    mut stream: TcpStream,
+    pods: &[ForwardedPod],
+    upstream: Option<Client>,
+    host_network: bool,
+) {
     let mut head = Vec::new();
     let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") {
@@ -95,7 +111,7 @@ fn handle_connection(mut stream: TcpStream, pods: &[ForwardedPod], upstream: Opt
     // A client that uses the port of the proxy's probe is refused.
     let proxy =
         json!({"name": "proxy", "readinessProbe": {"httpGet": {"path": "/readyz", "port": 15021}}});
-    let spec = json!({"containers": [proxy, {"name": "app", "command": [BINARY, "run"]}]});
+    let spec = json!({"hostNetwork": host_network, "containers": [proxy, {"name": "app", "command": [BINARY, "run"]}]});
     let items: Vec<Value> = pods
         .iter()
         .filter(is_selected)

@@ -6,6 +6,9 @@ use k8s_openapi::api::core::v1::{Container, Pod, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubesup_settings::Listen;
 
+/// The paths that kubesup provides for probes.
+pub const PATHS: [&str; 2] = ["/readyz", "/livez"];
+
 /// The probes of a Pod. Omitted fields have the defaults of the Kubernetes API.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Probes {
@@ -18,17 +21,26 @@ pub struct Probes {
 /// The time that a probe needs to reach a verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProbeTiming {
-    /// The port of an HTTP or TCP probe.
-    port: Option<u16>,
+    target: ProbeTarget,
     /// The longest time between a failure of the program and the kubelet's verdict.
     pub time_to_fail: Duration,
+}
+
+/// The endpoint that a probe tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ProbeTarget {
+    /// The port of an HTTP or TCP probe.
+    Port(u16),
+    /// The control socket of this container's kubesup.
+    ControlSocket,
+    Other,
 }
 
 impl Probes {
     /// Returns the probes of a Pod in which kubesup runs in the container `own`.
     pub(super) fn of(pod: &Pod, own: &Container) -> Probes {
         let all = super::containers(pod).flat_map(|container| {
-            let timing = move |probe| ProbeTiming::of(probe, container);
+            let timing = move |probe| ProbeTiming::of(probe, container, own);
             let mut liveness = container.liveness_probe.as_ref().map(timing);
             // The Pod stays ready, and the container gets no signal, until its `preStop` hook has ended.
             if let Some(liveness) = &mut liveness {
@@ -40,27 +52,36 @@ impl Probes {
             readiness: own
                 .readiness_probe
                 .as_ref()
-                .map(|probe| ProbeTiming::of(probe, own)),
+                .map(|probe| ProbeTiming::of(probe, own, own)),
             all: all.collect(),
         }
     }
 }
 
 impl ProbeTiming {
-    /// Returns the timing of a container's probe.
-    pub fn of(probe: &Probe, container: &Container) -> ProbeTiming {
+    /// Returns the timing of a container's probe, in a Pod in which kubesup runs in the container `own`.
+    fn of(probe: &Probe, container: &Container, own: &Container) -> ProbeTiming {
+        let target = if container.name == own.name && socket_path(probe).is_some() {
+            ProbeTarget::ControlSocket
+        } else {
+            port(probe, container).map_or(ProbeTarget::Other, ProbeTarget::Port)
+        };
         let timeout = seconds(probe.timeout_seconds, 1);
         let interval = seconds(probe.period_seconds, 10).max(timeout);
         let failures = probe.failure_threshold.map_or(3, i32::unsigned_abs);
         ProbeTiming {
-            port: port(probe, container),
+            target,
             time_to_fail: interval.saturating_mul(failures) + timeout,
         }
     }
 
     /// Returns whether the probe tests a program instead of kubesup, which listens at `listen`.
     pub fn tests_program(self, listen: Option<Listen>) -> bool {
-        self.port.is_none() || self.port != listen.map(Listen::port)
+        match self.target {
+            ProbeTarget::Port(port) => Some(port) != listen.map(Listen::port),
+            ProbeTarget::ControlSocket => false,
+            ProbeTarget::Other => true,
+        }
     }
 }
 
@@ -88,11 +109,40 @@ pub fn port(probe: &Probe, container: &Container) -> Option<u16> {
     u16::try_from(number).ok()
 }
 
+/// Returns the path that a probe requests through the control socket, if it runs `kubesup probe PATH`.
+pub fn socket_path(probe: &Probe) -> Option<&str> {
+    match probe.exec.as_ref()?.command.as_deref()? {
+        [program, command, arguments @ ..]
+            if program.rsplit('/').next() == Some("kubesup") && command == "probe" =>
+        {
+            let mut arguments = arguments.iter().map(String::as_str);
+            arguments.find(|argument| PATHS.contains(argument))
+        }
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn probe_command_tests_kubesup_only_in_own_container() {
+        let probed = |name, command: &[&str]| json!({"name": name, "readinessProbe": {"exec": {"command": command}}});
+        let kubesup = ["/kubesup/kubesup", "probe", "/readyz"];
+        for (own, expected) in [
+            (probed("a", &kubesup), [false, true]),
+            (probed("a", &["agent", "probe", "/readyz"]), [true, true]),
+        ] {
+            let pod = json!({"spec": {"containers": [own, probed("b", &kubesup)]}});
+            let pod = serde_json::from_value(pod).expect("a Pod");
+            let all = Probes::of(&pod, &serde_json::from_value(own).expect("a container")).all;
+            let found: Vec<_> = all.iter().map(|it| it.tests_program(None)).collect();
+            assert_eq!(found, expected);
+        }
+    }
 
     #[test]
     fn pre_stop_hook_delays_only_liveness_verdict() {

@@ -329,6 +329,38 @@ fn probe_on_blocking_path_is_deadlock() {
 }
 
 #[test]
+fn host_network_needs_probes_without_kubesup_port() {
+    let shared = valid_with(NON_ROOT, &format!("{NON_ROOT}\n      hostNetwork: true"));
+    let (readiness, liveness) = ("readinessProbe", "livenessProbe");
+    let exec = |path| format!("exec: {{command: [kubesup, probe, {path}]}}");
+    let error = Some("host-network-probe");
+    for (listen, field, probe, rule) in [
+        (
+            "9631",
+            readiness,
+            "httpGet: {path: /readyz, port: 9631}",
+            error,
+        ),
+        ("9000", liveness, "tcpSocket: {port: 9000}", error),
+        (
+            "none",
+            liveness,
+            "httpGet: {path: /livez, port: 9631}",
+            error,
+        ),
+        ("9631", readiness, "tcpSocket: {port: 53}", None),
+        ("9631", readiness, &exec("/readyz"), None),
+        ("9631", liveness, &exec("/livez"), None),
+        ("none", liveness, &exec("/readyz"), Some("probe-deadlock")),
+    ] {
+        let env = format!("env: [{{name: KUBESUP_LISTEN_HTTP, value: '{listen}'}}]");
+        let manifests = with_field(&with_field(&shared, &env), &format!("{field}: {{{probe}}}"));
+        let key = format!("containers[demo].{field}");
+        assert_findings(&manifests, rule.map(|rule| (rule, key.as_str())).as_slice());
+    }
+}
+
+#[test]
 fn sidecar_may_have_startup_probe_on_readyz() {
     let sidecar = "containers: [{name: app, image: app}]
       initContainers:

@@ -276,16 +276,20 @@ fn check_reports_expression_that_is_not_rendered() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
-fn check_reports_sysctl_with_host_network() {
+fn check_reports_sysctl_and_probes_with_host_network() {
     let dir = Project::new(&image(""), "--user 1000 --port 53").dir;
     succeeds(
         &dir,
         "kubesup check --strict -k web; sed -i 's/enableServiceLinks: false/hostNetwork: true/' web/deployment.yaml",
     );
     assert_check_fails(&dir, "web", &["host-network-sysctl", "hostPort"]);
+    succeeds(&dir, "sed -i '/sysctls:/,+1d' web/deployment.yaml");
+    let fix = "exec: {command: [/kubesup/kubesup, probe, /readyz]}";
+    assert_check_fails(&dir, "web", &["host-network-probe", fix]);
     succeeds(
         &dir,
-        "sed -i '/sysctls:/,+1d' web/deployment.yaml; kubesup check --strict -k web",
+        "sed -Ei 's|httpGet: .path: (/[a-z]+),.*|exec: {command: [/kubesup/kubesup, probe, \\1]}|' web/deployment.yaml; \
+         kubesup check --strict -k web",
     );
 }
 

@@ -1,4 +1,4 @@
-//! Defines the flags of `status`, `history`, `restart`, `reconfigure` and `version`.
+//! Defines the flags of `status`, `history`, `probe`, `restart`, `reconfigure` and `version`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_lifecycle::control::ControlRequest;
 use kubesup_service::history::ChangeAction;
 use kubesup_settings::duration;
+use kubesup_state::pod::probes;
 
 use crate::commands::run::ClusterFlags;
 use crate::commands::workload_argument;
@@ -70,6 +71,8 @@ pub enum Subcommand {
     },
     /// Show the current configuration in this format.
     Config(&'static str),
+    /// Request the path of a probe.
+    Probe(String),
     /// Send a control request.
     Control {
         /// The request.
@@ -182,6 +185,18 @@ pub(in crate::commands) enum LiveCommand {
         #[command(flatten)]
         query: QueryFlags,
     },
+    /// Test readiness or liveness without a port, for the probes of a Pod with hostNetwork
+    #[command(after_help = help("0 if the probe passes, 1 if it fails, 2 if the supervisor cannot be queried", &[
+        ("Test whether the program is ready", "kubesup probe /readyz"),
+    ]))]
+    #[expect(clippy::doc_markdown, reason = "the comment is help text")]
+    Probe {
+        /// Endpoint of the HTTP API
+        #[arg(value_parser = probes::PATHS)]
+        path: String,
+        #[command(flatten)]
+        location: SocketLocation,
+    },
     /// Restart the program without restarting the container
     #[command(after_help = help(CONTROL_STATUS, &[
         ("Restart the program and wait up to two minutes", "kubesup restart --timeout 2m"),
@@ -224,7 +239,7 @@ pub(in crate::commands) struct QueryFlags {
     // The heading applies to all later flags, so flatten `QueryFlags` last.
     #[command(flatten, next_help_heading = REMOTE)]
     remote: RemoteFlags,
-    /// HTTP port of kubesup in the Pods [default: the port in the Pod's probes, or 9631]
+    /// HTTP port of kubesup in the Pods [default: the port in the Pod's probes or KUBESUP_LISTEN_HTTP, or 9631]
     #[arg(long)]
     port: Option<u16>,
 }
@@ -320,6 +335,7 @@ impl LiveCommand {
                     },
                 )
             }
+            Self::Probe { path, location } => (location, Subcommand::Probe(path)),
             Self::Restart { dry_run, control } if dry_run => {
                 (control.location, Subcommand::RestartPreview)
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::{Method, Request, StatusCode, header};
 use hyper::body::Bytes;
 use kubesup_os::http_client;
-use kubesup_service::status_body::ErrorBody;
+use kubesup_service::status_body::{ErrorBody, POD_HEADER};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -56,6 +56,8 @@ pub(super) struct RequestHeaders<'a> {
     pub(super) last_event_id: Option<u64>,
     /// The gateway token.
     pub(super) token: Option<&'a [u8]>,
+    /// The only Pod that may respond, such as `shop/demo-0`.
+    pub(super) pod: Option<&'a str>,
 }
 
 /// Sends a request without a body. The timeout covers only the response headers.
@@ -79,6 +81,9 @@ where
     if let Some(token) = more.token {
         request = request.header(header::AUTHORIZATION, [b"Bearer ", token].concat());
     }
+    if let Some(pod) = more.pod {
+        request = request.header(POD_HEADER, pod);
+    }
     let request = request
         .body(())
         .map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
@@ -89,9 +94,14 @@ where
 }
 
 impl Response {
+    /// Returns whether the status is 200.
+    pub(super) fn is_ok(&self) -> bool {
+        self.0.status == StatusCode::OK
+    }
+
     /// Checks the status of a streaming response. Any status other than 200 is an error.
     pub(super) async fn streamed(self) -> Result<Response, RequestError> {
-        if self.0.status == StatusCode::OK {
+        if self.is_ok() {
             return Ok(self);
         }
         match self.text().await {
@@ -131,7 +141,7 @@ impl Response {
     /// Reads the body as text. Any status other than 200 is an error.
     pub(super) async fn text(mut self) -> Result<String, RequestError> {
         let text = String::from_utf8_lossy(&self.bytes().await?).into_owned();
-        if self.0.status == StatusCode::OK {
+        if self.is_ok() {
             return Ok(text);
         }
         let body = serde_json::from_str::<ErrorBody>(&text);

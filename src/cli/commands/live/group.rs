@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::FusedFuture as _;
 use futures::{FutureExt as _, StreamExt as _, stream};
-use http::Method;
+use http::{Method, StatusCode};
 use kubesup_cluster::port_forward::{self, Cluster, Forwarded, PodSelection, SelectedPod};
 use kubesup_service::history::Change;
 use kubesup_service::status_body::HistoryBody;
@@ -220,7 +220,14 @@ async fn pod_result(
         Some((_, Some(reason))) => Err(reason),
         Some((pod, None)) => {
             let port = port.unwrap_or_else(|| port_forward::port(pod));
-            let response = forward_request(cluster, &named.name, port, path, token).await;
+            let shares_port = pod.spec.as_ref().and_then(|spec| spec.host_network) == Some(true);
+            let full_name = format!("{}/{}", cluster.namespace, named.name);
+            let headers = RequestHeaders {
+                token,
+                pod: shares_port.then_some(&full_name),
+                ..RequestHeaders::default()
+            };
+            let response = forward_request(cluster, &named.name, port, path, headers).await;
             // A waiting container is the likely cause, so prefer its reason.
             response.map_err(|reason| match reason {
                 QueryError::Unreachable(reason) => port_forward::waiting(pod).unwrap_or(reason),
@@ -247,7 +254,7 @@ async fn forward_request(
     pod: &str,
     port: u16,
     path: &str,
-    token: Option<&[u8]>,
+    headers: RequestHeaders<'_>,
 ) -> Result<String, QueryError> {
     let forwarded = cluster.forward(pod, port).await;
     let Forwarded { stream, failure } = forwarded.map_err(QueryError::Reported)?;
@@ -259,10 +266,6 @@ async fn forward_request(
         ))
     };
     let pending = async {
-        let headers = RequestHeaders {
-            token,
-            ..RequestHeaders::default()
-        };
         let reply = send(stream, Method::GET, path, headers, RESPONSE_TIMEOUT).await?;
         reply.text().await
     };
@@ -281,6 +284,13 @@ async fn forward_request(
             "the gateway requires a token; set HAB_SUP_GATEWAY_AUTH_TOKEN or use kubectl exec"
                 .to_owned(),
         ),
+        RequestError::Status {
+            status: StatusCode::MISDIRECTED_REQUEST,
+            ..
+        } => QueryError::Unreachable(format!(
+            "another Pod with hostNetwork has port {port} on this node; use kubectl exec, wait until a release has \
+             replaced the old Pod, or give each workload its own port with KUBESUP_LISTEN_HTTP"
+        )),
         error @ (RequestError::Connection(_) | RequestError::Timeout(_)) => {
             QueryError::Unreachable(format!("port {port}: {error}"))
         }

@@ -28,6 +28,7 @@ pub(super) async fn run(supervisor: &Supervisor, subcommand: Subcommand) -> Resu
             filter,
         } => history::show(supervisor, output, follow, &filter).await,
         Subcommand::Config(displayed) => config(supervisor, displayed).await,
+        Subcommand::Probe(path) => probe(supervisor, &path).await,
         Subcommand::Control { control, timeout } => {
             send_control(supervisor, control, timeout).await
         }
@@ -74,6 +75,17 @@ async fn config(supervisor: &Supervisor, displayed: &'static str) -> Result<i32,
         .await?;
     print(&response.text().await?)?;
     Ok(0)
+}
+
+/// Prints only the result, because the kubelet copies the output to an Event, and the reasons can be private.
+async fn probe(supervisor: &Supervisor, path: &str) -> Result<i32, Failure> {
+    if supervisor.get(path).await?.is_ok() {
+        print("ok\n")?;
+        return Ok(0);
+    }
+    Err(Failure::Unsuccessful(format!(
+        "{path} failed; run kubesup status to see the cause"
+    )))
 }
 
 async fn send_control(
