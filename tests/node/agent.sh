@@ -9,6 +9,8 @@ set -euo pipefail
 page=docs/how-to/run-a-node-agent.md
 # The nodes that have power.
 nodes=(node-1 node-2 node-3)
+# The node that lost power most recently.
+dead=
 # The last byte of the address of app.example in the latest good edit.
 version=1
 
@@ -100,6 +102,8 @@ deploy() {
   apply_control
   run_commands $page 2 3
   expect 1 "kubesup check -k http-probes" host-network-probe
+  expect 0 "kubectl exec daemonset/dns -- busybox ps -o user,comm" '^nobody +unbound$'
+  expect 1 "kubectl exec daemonset/dns -- chroot --userspec=nobody / cat /var/run/secrets/kubernetes.io/serviceaccount/token" 'denied'
   python3 "$here/agent/queries.py" dns=53 control=54 >queries &
   # shellcheck disable=SC2064 # The trap needs the current value of $!.
   trap "kill $!" EXIT
@@ -127,7 +131,7 @@ step_releases() {
     ! dns_containers | grep -v ' 0$' || fail "a new container has restarted"
   done
   assert_no_outage "ten releases surge on every node"
-  # The new Pods have taken over kubesup's port.
+  # The new Pods have opened kubesup's port.
   await_success "status reaches every Pod" kubesup status daemonset/dns
 }
 

@@ -61,7 +61,7 @@ impl PortForwardServer {
             for stream in listener.incoming().flatten() {
                 let (pods, upstream) = (Arc::clone(&pods), upstream.clone());
                 std::thread::spawn(move || {
-                    handle_connection(stream, &pods, upstream, host_network)
+                    handle_connection(stream, &pods, upstream, host_network);
                 });
             }
         });
