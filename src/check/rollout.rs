@@ -1,6 +1,9 @@
 //! Checks that a group rolls out its edits, and that a canary rollout can detect a bad edit.
 
+use std::time::Duration;
+
 use kubesup_render::restarts;
+use kubesup_rollout::MAX_MEMBERS;
 use kubesup_settings::{
     HealthCheck, Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode, Settings, Topology,
 };
@@ -12,12 +15,14 @@ use crate::target::Target;
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = Vec::from_iter(single_replica(target));
+    findings.extend(long_drain(target));
     findings.extend(undetected_hang(target));
     findings.extend(unchecked_leader(target.settings));
     if target.settings.rollout == RolloutMode::Canary {
         findings.extend(no_health_check(target));
         findings.extend(unconfirmed_reload(target));
         findings.extend(missing_state(target));
+        findings.extend(too_many_members(target));
     } else {
         findings.extend(no_service(target));
         findings.extend(unset(target));
@@ -25,11 +30,13 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Warns if an edit restarts the only program, where Kubernetes would start another Pod first.
-fn single_replica(target: &Target<'_>) -> Option<Finding> {
-    if !target.subject.is_single_with_surge {
-        return None;
-    }
+/// The longest time for a program to stop at which `kubesup check` does not advise a release.
+///
+/// Programs that only flush their data get up to about 90 seconds. Longer grace periods exist for open connections.
+const MAX_SHORT_DRAIN: Duration = Duration::from_secs(120);
+
+/// Returns the first setting whose objects restart the program when they change.
+fn restarting_setting(target: &Target<'_>) -> Option<Key> {
     let settings = target.settings;
     let restarts = restarts::for_config(&target.package()?, settings);
     let restarts_for_files = settings.reconfigure == Some(Reconfigure::Restart)
@@ -46,19 +53,76 @@ fn single_replica(target: &Target<'_>) -> Option<Finding> {
     ]
     .into_iter()
     .find(|(_, applies)| *applies)?;
-    let text = "the Deployment has one replica, and an edit restarts its program, so requests fail until the \
-                program has started again";
-    let rolling_update = if key == Key::Files {
+    Some(key)
+}
+
+/// Returns how to deliver the edits of this setting with a rolling update instead.
+fn rolling_update_fix(key: Key) -> &'static str {
+    if key == Key::Files {
         "or create the project with --template instead of --file, so that an edit is a rolling update"
     } else {
         "or move the values to default.toml, and delete this annotation and its object, so that an edit is a rolling update"
-    };
+    }
+}
+
+/// Warns if an edit restarts the only program, where Kubernetes would start another Pod first.
+fn single_replica(target: &Target<'_>) -> Option<Finding> {
+    if !target.subject.is_single_with_surge {
+        return None;
+    }
+    let key = restarting_setting(target)?;
+    let text = "the Deployment has one replica, and an edit restarts its program, so requests fail until the \
+                program has started again";
     Some(
         Finding::new(Rule::SingleReplica, text)
             .with_setting(key)
             .with_suggestion(&[
                 "run at least two replicas, or reload the program with kubesup.dev/reconfigure",
-                rolling_update,
+                rolling_update_fix(key),
+            ]),
+    )
+}
+
+/// Warns if a restart can wait long for the previous program, where Kubernetes would start another Pod meanwhile.
+fn long_drain(target: &Target<'_>) -> Option<Finding> {
+    let spec = target.subject.pod.spec.as_ref()?;
+    let grace = Duration::from_secs(spec.termination_grace_period_seconds?.try_into().ok()?);
+    let timeout = target.settings.shutdown_timeout;
+    let drain = timeout.map_or(grace, |timeout| timeout.min(grace));
+    if !target.subject.has_surge || drain <= MAX_SHORT_DRAIN {
+        return None;
+    }
+    let key = restarting_setting(target)?;
+    let text = format!(
+        "an edit restarts the program, which can take {drain:?} to stop; each Pod serves no new requests for that \
+         long, whereas a rolling update would start a new Pod immediately"
+    );
+    Some(
+        Finding::new(Rule::LongDrain, text)
+            .with_setting(key)
+            .with_suggestion(&[
+                "reload the program with kubesup.dev/reconfigure",
+                rolling_update_fix(key),
+                "or close the remaining connections sooner: kubesup.dev/shutdown-timeout: 60s",
+            ]),
+    )
+}
+
+/// Warns if the workload or its autoscaler can ask for more Pods than a canary rollout supports.
+fn too_many_members(target: &Target<'_>) -> Option<Finding> {
+    let replicas = target.subject.max_replicas;
+    if usize::try_from(replicas).is_ok_and(|replicas| replicas <= MAX_MEMBERS) {
+        return None;
+    }
+    let text = format!(
+        "the workload can have {replicas} Pods, but no edit is rolled out while it has more than {MAX_MEMBERS}"
+    );
+    Some(
+        Finding::new(Rule::TooManyMembers, text)
+            .with_setting(Key::Rollout)
+            .with_suggestion(&[
+                "split the workload into smaller ones, each with its own Service",
+                "or kubesup.dev/rollout: parallel, with which all Pods apply an edit together",
             ]),
     )
 }

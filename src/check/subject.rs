@@ -25,6 +25,10 @@ pub struct Subject {
     pub is_replicated: bool,
     /// Whether the workload runs one Pod, and a rolling update starts the next Pod before it stops that one.
     pub is_single_with_surge: bool,
+    /// Whether a rolling update of the workload starts a new Pod without waiting for the old Pod to exit.
+    pub has_surge: bool,
+    /// The highest number of Pods that the workload or its autoscaler specifies, or 0 if it specifies none.
+    pub max_replicas: u64,
 }
 
 impl Subject {
@@ -37,6 +41,8 @@ impl Subject {
             container,
             is_replicated: false,
             is_single_with_surge: false,
+            has_surge: false,
+            max_replicas: 0,
         }
     }
 
@@ -110,6 +116,10 @@ pub fn subjects(
             is_single_with_surge: manifests
                 .find(&object)
                 .is_some_and(|workload| is_single_with_surge(workload, manifests)),
+            has_surge: manifests.find(&object).is_some_and(has_surge),
+            max_replicas: manifests
+                .find(&object)
+                .map_or(0, |workload| max_replicas(workload, manifests)),
         };
         if !is_single && (is_client(pod) || is_helper(pod, pods)) {
             return Vec::new();
@@ -239,6 +249,30 @@ fn is_single_with_surge(workload: &Document, manifests: &Manifests) -> bool {
         && workload.text("/spec/strategy/type") != Some("Recreate")
         && replicas.unwrap_or(1) == 1
         && !is_autoscaled
+}
+
+fn has_surge(workload: &Document) -> bool {
+    match workload.kind() {
+        "Deployment" => workload.text("/spec/strategy/type") != Some("Recreate"),
+        "DaemonSet" => {
+            let surge = workload
+                .value
+                .pointer("/spec/updateStrategy/rollingUpdate/maxSurge");
+            surge.is_some_and(|surge| *surge != 0 && *surge != "0%")
+        }
+        _ => false,
+    }
+}
+
+fn max_replicas(workload: &Document, manifests: &Manifests) -> u64 {
+    let count = |document: &Document, path| document.value.pointer(path)?.as_u64();
+    let name = workload.text("/metadata/name");
+    let autoscaled = manifests
+        .objects()
+        .filter(|(_, other)| other.text("/spec/scaleTargetRef/name") == name)
+        .filter_map(|(_, autoscaler)| count(autoscaler, "/spec/maxReplicas"));
+    let counts = autoscaled.chain(count(workload, "/spec/replicas"));
+    counts.max().unwrap_or_default()
 }
 
 fn name_of(pod: &Pod) -> String {

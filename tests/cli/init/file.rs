@@ -193,6 +193,62 @@ fn check_warns_if_file_restarts_only_replica() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
+fn check_advises_release_for_restart_with_long_grace_period() {
+    let dir = TestDir::new();
+    dir.write("app.conf", "live\n");
+    succeeds(
+        &dir,
+        &format!(
+            "kubesup init web --image app --file app.conf {RELOAD} -- cat app.conf
+             sed -i 's/^      containers:/      terminationGracePeriodSeconds: 600\\n&/' web/deployment.yaml
+             kubesup check --strict -k web
+             sed -i 's/reconfigure: exec:true/reconfigure: restart/' web/deployment.yaml"
+        ),
+    );
+    assert_check_fails(&dir, "web", &["long-drain", "600s", "--template"]);
+    succeeds(
+        &dir,
+        r"sed -i 's|^\( *\)kubesup.dev/reconfigure: restart|\1kubesup.dev/shutdown-timeout: 60s\n&|' web/deployment.yaml
+          kubesup check --strict -k web",
+    );
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn check_reports_more_replicas_than_canary_supports() {
+    let dir = TestDir::new();
+    dir.write("app.conf", "live\n");
+    succeeds(
+        &dir,
+        &format!(
+            "kubesup init web --image app --file app.conf --replicas 200 {RELOAD} -- cat app.conf
+             kubesup check --strict -k web
+             sed -i 's/replicas: 200/replicas: 201/' web/deployment.yaml"
+        ),
+    );
+    assert_check_fails(&dir, "web", &["too-many-members", "201 Pods"]);
+    succeeds(
+        &dir,
+        "sed -i 's/replicas: 201/replicas: 3/' web/deployment.yaml
+         cat >>web/deployment.yaml <<EOF
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: web}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: web}
+  maxReplicas: 500
+EOF",
+    );
+    assert_check_fails(&dir, "web", &["too-many-members", "500 Pods"]);
+    succeeds(
+        &dir,
+        "sed -i 's/rollout: canary/rollout: parallel/' web/deployment.yaml; kubesup check --strict -k web",
+    );
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
 fn password_is_released_with_pod_template() {
     let dir = project("");
     succeeds(
