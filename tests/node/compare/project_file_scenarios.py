@@ -5,10 +5,12 @@ the README's flags and default settings. It records its cells of the table, and 
 each way, including those in which kubesup is worse. The conditions in scenarios.py also apply.
 """
 
+import time
+
 from project_file_trial import CLIENTS, ProjectFileTrial
 from project_scenarios import TYPO
 from project_trial import GATE_TIMEOUT
-from trial import FILE_WAYS, KUBESUP_ONLY, Gate, Way, scenario
+from trial import FILE_WAYS, KUBESUP_ONLY, PROJECT_WAYS, ROLLOUT_TIMEOUT, Gate, Way, scenario
 
 # The `stability-window` that `init` writes.
 STABILITY_WINDOW = 10
@@ -179,3 +181,68 @@ def project_file_typo_statefulset(trial: ProjectFileTrial) -> None:
         trial.record(row, describe_errors(trial))
         expect_no_errors(trial)
         trial.expect_same_containers()
+
+
+# Edits that restart nginx
+
+
+@scenario(PROJECT_WAYS)
+def project_file_long_drain(trial: ProjectFileTrial) -> None:
+    """WebSockets keep the previous nginx running for longer than `rollout-timeout` and a stability window."""
+    trial.deploy_restarting(grace_seconds=600)
+    trial.allow_program_restarts(3)
+    trial.open_connections()
+    trial.begin_edit("good")
+    seconds = ROLLOUT_TIMEOUT + 4 * STABILITY_WINDOW
+    if trial.way is Way.KUBESUP:
+        trial.expect_gate(Gate.WAITING, mentions=r"previous program on app-\S+ to finish", seconds=seconds)
+        ready = sum(pod.is_ready for pod in trial.pods())
+        trial.expect(ready == 2, f"only the canary is unavailable, but {ready} Pods are Ready")
+    else:
+        trial.expect_serving("good")
+        trial.observe(seconds)
+    trial.expect(trial.closed_websockets() == 0, "every WebSocket stays open")
+    trial.close_connections()
+    trial.expect_success()
+    expect_no_errors(trial)
+
+
+def outage_in_last_window(trial: ProjectFileTrial, seconds: int) -> None:
+    """The health check includes a dependency, which fails just after the last program has restarted for an edit."""
+    trial.deploy_restarting(startup_seconds=20, health_path="/dependency")
+    # The edit, its rollback and its retry.
+    trial.allow_program_restarts(9)
+    trial.begin_edit("good")
+    trial.wait_until("every Pod serves the edit", lambda: trial.all_serve("good"), GATE_TIMEOUT)
+    trial.begin_outage(because="the readiness of every Pod depends on the backend")
+    trial.set_backend_down(True)
+    most_restarting = 0
+
+    def count_restarting() -> None:
+        nonlocal most_restarting
+        most_restarting = max(most_restarting, sum(not pod.main_process("nginx") for pod in trial.pods()))
+
+    end = time.monotonic() + seconds
+    trial.wait_until("the outage ends", lambda: count_restarting() or time.monotonic() > end)
+    trial.set_backend_down(False)
+    trial.wait_until("a Pod is Ready", lambda: count_restarting() or any(pod.is_ready for pod in trial.pods()))
+    recovery = time.monotonic() - end
+    edit = "first" if trial.way is Way.KUBESUP else "good"
+    trial.wait_until(f"every Pod serves {edit}", lambda: count_restarting() or trial.all_serve(edit), GATE_TIMEOUT)
+    trial.record(f"An outage of {seconds} s after a restart: programs that restart together", str(most_restarting))
+    trial.record(f"An outage of {seconds} s after a restart: time until a Pod is Ready again", f"{recovery:.0f} s")
+    trial.expect(most_restarting <= 1, f"one program restarts at a time, not {most_restarting}")
+    if trial.way is Way.KUBESUP:
+        trial.expect_gate(Gate.FAILED, mentions="status 503")
+        trial.retry_rollout()
+    trial.expect_success()
+
+
+@scenario(PROJECT_WAYS)
+def project_file_short_outage_after_restart(trial: ProjectFileTrial) -> None:
+    outage_in_last_window(trial, seconds=15)
+
+
+@scenario(PROJECT_WAYS)
+def project_file_long_outage_after_restart(trial: ProjectFileTrial) -> None:
+    outage_in_last_window(trial, seconds=60)

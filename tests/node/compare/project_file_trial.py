@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import json
 import shutil
 import time
 from collections.abc import Callable
@@ -11,12 +12,13 @@ from load import Client
 from programs import NGINX
 from project_trial import GATE_TIMEOUT, ProjectTrial, replace_in
 from proxy_clients import UPGRADE, Backend, get, keep_alive_works, websocket_works
-from trial import HERE, Gate, Result, Trial, Way
+from trial import HERE, ROLLOUT_TIMEOUT, Gate, Result, Trial, Way
 
 ALTERNATIVES = HERE / "project/file"
 PORT = 80
+FILE_FLAG = "--file=default.conf=/etc/nginx/conf.d/default.conf"
 README_FLAGS = [
-    "--file=default.conf=/etc/nginx/conf.d/default.conf",
+    FILE_FLAG,
     f"--health-check=http://pod-ip:{PORT}/",
     "--check=nginx -t",
     "--reconfigure=signal:HUP",
@@ -84,6 +86,29 @@ class ProjectFileTrial(ProjectTrial):
             self.run_init(*README_FLAGS, *workload, *IMAGE_FLAGS, "--", *IMAGE_COMMAND)
         else:
             self._copy_alternative(kind, replicas)
+        self._deploy_first_edit()
+
+    def deploy_restarting(self, startup_seconds: int = 0, grace_seconds: int = 30, health_path: str = "/") -> None:
+        """Like `deploy_file`, but an edit restarts nginx, and `rollout-timeout` is `ROLLOUT_TIMEOUT`."""
+        self._program = dataclasses.replace(NGINX, container="main")
+        self._values, self.client = {}, Client(NGINX.request, PORT)
+        command = ["sh", "-c", f'sleep {startup_seconds}; exec "$@"', "sh", *IMAGE_COMMAND]
+        if self.way is Way.KUBESUP:
+            (self._directory / "default.conf").write_text(self._default_conf(respond_with("first")))
+            flags = [FILE_FLAG, f"--health-check=http://pod-ip:{PORT}{health_path}", "--reconfigure=restart"]
+            self.run_init(*flags, *IMAGE_FLAGS, "--", *command)
+            timeout = f"kubesup.dev/rollout-timeout: {ROLLOUT_TIMEOUT}s"
+            replace_in(self._manifest, "(?m)^        (?=kubesup.dev/rollout: )", f"        {timeout}\n        ")
+            grace = f"terminationGracePeriodSeconds: {grace_seconds}"
+            replace_in(self._manifest, "(?m)^      containers:", f"      {grace}\n      containers:")
+        else:
+            self._copy_alternative("Deployment", replicas=3)
+            replace_in(self._manifest, "GracePeriodSeconds: 30", f"GracePeriodSeconds: {grace_seconds}")
+            replace_in(self._manifest, "path: /,", f"path: {health_path},")
+            replace_in(self._manifest, "image: nginx:1", f"image: nginx:1\n          command: {json.dumps(command)}")
+        self._deploy_first_edit()
+
+    def _deploy_first_edit(self) -> None:
         self.apply_file(respond_with("first"))
         self.start_load()
         self.expect_success()
@@ -94,11 +119,15 @@ class ProjectFileTrial(ProjectTrial):
         (self._project / "files/default.conf").write_text(self._default_conf(directive))
         self.apply_project()
 
+    def begin_edit(self, edit: str) -> None:
+        """Applies a good edit, and does not wait."""
+        self._edit = edit
+        self.apply_file(respond_with(edit))
+
     def complete_edit(self, edit: str) -> tuple[float, float]:
         """Applies a good edit. Returns the seconds until every Pod serves it, and until it is reported as complete."""
         started = time.monotonic()
-        self._edit = edit
-        self.apply_file(respond_with(edit))
+        self.begin_edit(edit)
         self._wait_for_pods(edit)
         served = time.monotonic() - started
         # A sidecar has no command that reports the result.
@@ -133,6 +162,14 @@ class ProjectFileTrial(ProjectTrial):
         for connection in self._websockets:
             self.expect(get(connection, "/socket", UPGRADE) == HTTPStatus.SWITCHING_PROTOCOLS, "a WebSocket opens")
         self.expect(self.closed_websockets() == self.closed_idle_connections() == 0, "every connection works")
+
+    def close_connections(self) -> None:
+        for connection in self._websockets + self._idle_connections:
+            connection.close()
+
+    def set_backend_down(self, is_down: bool) -> None:
+        self.log(f"the backend is {'down' if is_down else 'up'}")
+        self._backend.is_down = is_down
 
     def closed_websockets(self) -> int:
         return sum(not websocket_works(connection) for connection in self._websockets)

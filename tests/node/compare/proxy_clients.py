@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import threading
+import time
 from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -10,6 +11,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 # The node's address in node.sh, which Pods can reach.
 NODE_ADDRESS = "192.168.199.1"
 UPGRADE = "Connection: upgrade\r\nUpgrade: websocket\r\n"
+# During an outage, the backend responds to health checks only at multiples of this many seconds. All Pods then reach
+# their threshold at the same moment, before they can learn of each other's failures.
+FAILURE_INTERVAL = 3
 
 
 class Backend(ThreadingHTTPServer):
@@ -18,6 +22,7 @@ class Backend(ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__((NODE_ADDRESS, 0), BackendHandler)
         self.pages_served = 0
+        self.is_down = False
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     @property
@@ -44,6 +49,10 @@ class BackendHandler(BaseHTTPRequestHandler):
             with contextlib.suppress(ConnectionError):
                 while data := self.connection.recv(1024):
                     self.wfile.write(data)
+        elif self.server.is_down:
+            time.sleep(FAILURE_INTERVAL - time.monotonic() % FAILURE_INTERVAL)
+            with contextlib.suppress(ConnectionError):
+                self.wfile.write(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
         else:
             self.server.pages_served += 1
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\npage")

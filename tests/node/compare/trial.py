@@ -464,14 +464,13 @@ class Trial(BaseTrial):
         """Returns the location on the node of a file in the Pod's main container."""
         return self.wait_until(f"{pod.name} runs", lambda: self.current(pod).processes())[0].path(path)
 
+    def all_serve(self, edit: str) -> bool:
+        """Returns whether the desired Pods exist, are Ready, and respond with an edit."""
+        pods, replicas = self.pods(), self._values.get("replicas", 3)
+        return len(pods) >= replicas and all(pod.is_ready and self.request(pod).edit == edit for pod in pods)
+
     def _wait_for_pods(self, edit: str) -> None:
-        replicas = self._values.get("replicas", 3)
-
-        def all_serve() -> bool:
-            pods = self.pods()
-            return len(pods) >= replicas and all(pod.is_ready and self.request(pod).edit == edit for pod in pods)
-
-        self.wait_until(f"every Pod is Ready and serves {edit}", all_serve)
+        self.wait_until(f"every Pod is Ready and serves {edit}", lambda: self.all_serve(edit))
 
     def expect_service(self, edit: str) -> None:
         """Waits for 20 consecutive responses with an edit, which very probably include every endpoint."""
