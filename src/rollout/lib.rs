@@ -29,18 +29,20 @@
 //! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
 //!    member of the new template applies an edit. If that template is undone, the edit is [held](Event::Held) until
 //!    [`RolloutState::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the
-//!    own copy does not wait.
+//!    own copy does not wait. [`Workload::unfinished_update`] decides when an update has ended.
 //! 4. **One canary goes first,** and also tries each edit that arrives before it has finished. Members delay their
 //!    writes, so that it is an available follower if possible. An available member can replace a canary that was down.
 //!    If the edit repairs such a canary, the other members that are down follow immediately.
 //! 5. **The other members follow once any member has been healthy and available for the stability window.** Each change
 //!    and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that is not
-//!    down restarts only if enough other members are available.
+//!    down restarts only if enough other members are available. The time limits of an attempt and of its slot begin when
+//!    the previous program has exited.
 //! 6. **A member that worked before it received the edit can fail it**, until the rollout has ended. A Pod that stays
 //!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
 //!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`,
 //!    unless it rejects the edit or a healthy program exits with it. A rejected bind also fails the edit, but then
-//!    every member returns with a slot.
+//!    every member returns with a slot. If bad health is the only symptom, a member other than the canary needs a slot
+//!    to restart for its return, unless it is still down one window after another member has recovered.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
 //!    refused also gets another canary after a Secret changes. So does any edit if the previous Secret has broken a
@@ -60,6 +62,8 @@
 //!    about to replace loads no Secret.
 //! 10. **A revert needs no canary and no evidence,** if it restores the previous stable revision with the same Pod
 //!     template and Secrets. After a failure, it is an ordinary edit.
+//!
+//! A group that wants more than [`MAX_MEMBERS`] Pods applies no edit, but still undoes a failed or reverted one.
 //!
 //! A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
 //! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision.

@@ -26,14 +26,16 @@ use std::time::Duration;
 use self::choose::Decision;
 use self::copies::Copies;
 use self::retry::Retries;
-use self::state::{Attempt, Baseline, ContainerHistory, MemberState, PodMilestone, Readiness};
+use self::state::{
+    Attempt, Baseline, ContainerHistory, MemberState, PodMilestone, Readiness, ReturnRestart,
+};
 use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event,
-    Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output, Owner,
-    Problem, Role, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary, TemplateId,
-    Workload,
+    Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Outcome, Output,
+    Owner, Problem, Role, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary,
+    TemplateId, Update, Workload,
 };
 
 /// The delay between an edit and its first slot.
@@ -47,6 +49,10 @@ const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a member keeps a reload slot while it waits for a restart that the group cannot afford.
 /// If the program has reloaded instead, it has passed a health check by then.
 const CHECK_DELAY: Duration = Duration::from_secs(3);
+
+/// How long the previous program stops before the member records that in its row.
+/// Most programs exit sooner, and their restarts need no additional writes.
+const LONG_DRAIN: Duration = Duration::from_secs(10);
 
 /// The rollout state machine of one member. The [crate documentation](crate) describes how to use it.
 #[derive(Debug)]
@@ -96,6 +102,10 @@ struct Since {
     slot: Option<Duration>,
     /// A planned restart is waiting.
     restart: Option<Duration>,
+    /// The previous program is draining or stopping for a planned restart.
+    drain: Option<Duration>,
+    /// This member is down and waits for a slot to roll back, although another member works without the edit.
+    left_behind: Option<Duration>,
     /// The program works as the leader, with the attempted revision.
     promoted: Option<Duration>,
     /// Every available member has this target.
@@ -162,7 +172,7 @@ impl Member {
         if !self.local.terminating {
             self.track_copies(now);
             self.forget_failure(now);
-            self.settle();
+            self.settle(now);
             let has_failed = self.fail(now);
             self.decision = self.choose(has_failed, now);
             if let Some((choice, config_maps)) = self.decision.change.take() {
@@ -304,6 +314,8 @@ impl Member {
             after(since.secrets, settings.timeout),
             self.readiness_deadline(),
             after(unfinished.map(|attempt| attempt.since), CHECK_DELAY),
+            self.long_drain_at(),
+            after(since.left_behind, settings.stability_window),
             self.slot_deadline(),
             self.retry_deadline(),
         ];
@@ -332,7 +344,7 @@ impl Member {
         if let Watch::Broken(problem) = self.client.watch() {
             return vec![problem.clone()];
         }
-        let mut problems = crate::summary::problems(self.group(), self.roster.peers().len());
+        let mut problems = crate::summary::problems(self.group(), self.desired_replicas());
         problems.extend(self.client.error().cloned().map(Problem::Request));
         if let Some(Owner::Unreadable(error)) = &self.owner {
             problems.push(Problem::Workload(error.clone()));
@@ -401,6 +413,7 @@ impl Member {
         }
 
         track(&mut self.since.live, is_live, now);
+        self.track_drain(now);
         self.track_attempt(now);
         let history = if self.has_passed_window(now) {
             ContainerHistory::StayedReady
@@ -440,10 +453,30 @@ impl Member {
             self.is_overdue = false;
         }
         track(&mut self.since.restart, self.local.wants_restart, now);
+        let is_left_behind =
+            self.state.returns_with_slot() && self.is_down() && self.has_repaired_peer();
+        track(&mut self.since.left_behind, is_left_behind, now);
         self.since.spread = match (self.spread_target(), self.since.spread) {
             (Some(target), Some((previous, at))) if target == previous => Some((target, at)),
             (target, _) => target.map(|target| (target, now)),
         };
+    }
+
+    /// Follows the end of the previous program. The time limits of an attempt begin when that program has exited.
+    fn track_drain(&mut self, now: Duration) {
+        if self.since.drain.is_some()
+            && let Some(attempt) = self.state.attempt_mut()
+            && attempt.in_use_since.is_none()
+        {
+            attempt.since = now;
+        }
+        track(&mut self.since.drain, self.local.drain.is_some(), now);
+    }
+
+    /// Returns when the row must show the drain. That is before any peer would consider the slot expired.
+    fn long_drain_at(&self) -> Option<Duration> {
+        let delay = LONG_DRAIN.min(self.config.settings.timeout / 2);
+        Some(self.since.drain? + delay)
     }
 
     /// Records the program's results with the attempted revision.
@@ -454,9 +487,10 @@ impl Member {
         );
         let has_error = self.cause().is_some();
         let is_in_use = is_healthy || (self.local.applied == self.attempted() && !has_error);
+        let is_restarting = self.local.wants_restart || self.local.drain.is_some();
         let readiness = if is_healthy && !self.is_down() {
             Readiness::Ready
-        } else if is_in_use && !self.local.wants_restart && self.is_seen_unready() {
+        } else if is_in_use && !is_restarting && self.is_seen_unready() {
             Readiness::Unready
         } else if has_error && self.local.health == MemberHealth::Failing {
             Readiness::Failing
@@ -481,7 +515,12 @@ impl Member {
     }
 
     /// Makes the transitions that keep the attempted revision.
-    fn settle(&mut self) {
+    fn settle(&mut self, now: Duration) {
+        let window = self.config.settings.stability_window;
+        let is_left_behind = self
+            .since
+            .left_behind
+            .is_some_and(|at| at.saturating_add(window) <= now);
         let is_new = self.history == ContainerHistory::New;
         let is_own_copy = self.attempted() == self.own_copy().map(ConfigMapRevision::id);
         let is_lifted =
@@ -501,7 +540,14 @@ impl Member {
             MemberState::Trying { attempt, .. } if is_own_copy && attempt.has_worked() => {
                 MemberState::Steady(attempt)
             }
-            MemberState::Returning(attempt) if attempt.has_worked() => MemberState::Steady(attempt),
+            MemberState::Returning { attempt, .. } if attempt.has_worked() => {
+                MemberState::Steady(attempt)
+            }
+            // After an outage, this member would have recovered together with its peer.
+            MemberState::Returning { attempt, .. } if is_left_behind => MemberState::Returning {
+                attempt,
+                restart: ReturnRestart::Immediately,
+            },
             MemberState::Retrying(attempt) if is_lifted => MemberState::Trying {
                 attempt,
                 previous: None,
@@ -549,7 +595,7 @@ impl Member {
         let is_exempt = self.history == ContainerHistory::New
             || self.is_overdue
             || self.roster.get(self.config.id).is_none()
-            || self.state.is_returning()
+            || (self.state.is_returning() && !self.state.returns_with_slot())
             || self.group().is_some_and(|it| it.stage == Stage::Promoted)
             || self.may_fix_without_slot();
         !is_exempt
@@ -561,7 +607,12 @@ impl Member {
         *self.client.watch() == Watch::Live
             && self.client.error().is_none()
             && !is_foreign
-            && self.roster.peers().len() <= crate::MAX_MEMBERS
+            && !self.is_oversized()
+    }
+
+    /// Returns whether the group is too large for edits. The additional Pods of a rolling update do not count.
+    fn is_oversized(&self) -> bool {
+        self.desired_replicas() > crate::MAX_MEMBERS
     }
 
     /// Returns the time at which a restart or a Secret proceeds without a slot, because the state cannot provide one.
@@ -727,7 +778,12 @@ impl Member {
 
     /// Returns whether the workload is replacing its Pods, or has not been read yet.
     fn is_workload_updating(&self) -> bool {
-        self.owner.is_none() || self.workload().is_some_and(|it| it.update.is_some())
+        self.owner.is_none() || self.workload_update().is_some()
+    }
+
+    fn workload_update(&self) -> Option<Update> {
+        self.workload()?
+            .unfinished_update(self.group(), self.roster.peers())
     }
 
     fn min_ready(&self) -> Duration {
@@ -758,6 +814,17 @@ impl Member {
                 && self.roster.is_available(*id)
                 && row.revision != group.target
                 && self.is_newest(row.template)
+        })
+    }
+
+    /// Returns whether another member is available, and its program has worked with the revision of this member.
+    fn has_repaired_peer(&self) -> bool {
+        let mut rows = self.group().into_iter().flat_map(|group| &group.rows);
+        rows.any(|(id, row)| {
+            *id != self.config.id
+                && self.roster.is_available(*id)
+                && Some(row.revision) == self.attempted()
+                && matches!(row.outcome, Outcome::Applied | Outcome::Signaled)
         })
     }
 

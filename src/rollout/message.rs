@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -121,6 +122,8 @@ pub struct Local {
     pub fails_check: bool,
     /// Whether a planned restart is waiting or draining. Clear this when `health` changes to `Starting`.
     pub wants_restart: bool,
+    /// How long the previous program may take to exit, while it is draining or stopping for a planned restart.
+    pub drain: Option<Duration>,
     /// Whether this member holds the Lease.
     pub leader: bool,
     /// The program's role, if the group elects a leader.

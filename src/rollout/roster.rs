@@ -25,7 +25,8 @@ pub struct Roster {
 
 /// Returns when a slot or the canary's role expires. A running member has reported a result before then.
 fn expiry(row: &Row, now: Duration) -> Duration {
-    now.saturating_add(row.settings.timeout)
+    now.saturating_add(row.drain.unwrap_or_default())
+        .saturating_add(row.settings.timeout)
         .saturating_add(row.settings.stability_window)
 }
 
@@ -90,7 +91,7 @@ impl Roster {
             };
             // A slow shutdown delays the canary's verdict, so its role lasts at least as long as its slot.
             let at = match self.slots.get(&pod) {
-                Some((row, slot_at)) if row.exit_fails => at.max(*slot_at),
+                Some((row, slot_at)) if row.exit_fails || row.drain.is_some() => at.max(*slot_at),
                 _ => at,
             };
             self.canary = Some((pod, group.target, at));

@@ -1,6 +1,7 @@
 //! Defines the state that a group shares, and its JSON format.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -140,6 +141,9 @@ pub struct Row {
     pub revision: ConfigMapRevisionId,
     /// The member's slot.
     pub slot: Option<Slot>,
+    /// How long the previous program may take to exit, if a restart has been waiting for that for some time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<Duration>,
     /// The program's result with `revision`.
     pub outcome: Outcome,
     /// The member's evidence for `revision`. `None` until the Pod has been healthy and ready with it.

@@ -1,6 +1,7 @@
 //! Describes a rollout for status output, and decides the result of `kubesup rollout status --wait`.
 
 use std::fmt;
+use std::time::Duration;
 
 use crate::{
     CheckResult, ConfigMapRevisionId, Evidence, Group, Load, Outcome, PodId, Rejection, Role,
@@ -8,9 +9,9 @@ use crate::{
     StoredCopyError, Update, Workload,
 };
 
-/// The maximum number of members in a group that uses `rollout: canary`.
+/// The maximum number of desired Pods in a group that uses `rollout: canary`.
 /// A rollout sends about 2N writes to each of N members, so its traffic grows faster than the group.
-/// At the limit, the members keep their revision and report an error.
+/// At the limit, the members report an error and apply no edit, but they still roll back.
 pub const MAX_MEMBERS: usize = 200;
 
 /// The size of the largest group whose members always watch the state. Its rollout causes about 16 MB of traffic.
@@ -141,6 +142,8 @@ pub enum Wait {
     Newcomers(Vec<String>),
     /// These members hold slots.
     Slots(Vec<String>),
+    /// The previous programs of these members are still stopping, which can take this long.
+    Drain(Vec<String>, Duration),
     /// These members hold slots, and are unavailable.
     Health(Vec<String>),
     /// The canary has not passed the stability window.
@@ -184,6 +187,9 @@ impl Wait {
             Wait::Canary(_) | Wait::Completion | Wait::Undone => None,
             Wait::Secret(_) => Some("fix that change, or run kubesup rollout promote"),
             Wait::Update(update, _) if *update != Update::Progressing => None,
+            Wait::Drain(..) => {
+                Some("set kubesup.dev/shutdown-timeout, or deliver such edits with a release")
+            }
             Wait::Replicas { .. } => Some("check the workload's Events"),
             Wait::Unavailable(_) => Some("check the Pod's log, and fix or delete the Pod"),
             _ => Some("run kubesup status, and check the logs and the Events of the Pods"),
@@ -218,6 +224,11 @@ impl fmt::Display for Wait {
             ),
             Wait::Newcomers(pods) => write!(f, "{} to become healthy and join", list(pods)),
             Wait::Slots(pods) => write!(f, "{} to finish updating or restarting", list(pods)),
+            Wait::Drain(pods, timeout) => write!(
+                f,
+                "the previous program on {} to finish its work and exit, for up to {timeout:?}",
+                list(pods)
+            ),
             Wait::Health(pods) => write!(f, "{} to become healthy and ready", list(pods)),
             Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window"),
             Wait::Load(pods) => write!(f, "{} to load the revision", list(pods)),
@@ -282,7 +293,7 @@ pub enum Problem {
         "members have different rollout settings ({0}, and {1}), so the lowest rollout-max-unavailable applies; use the same settings in all Pods"
     )]
     Settings(RolloutSettings, RolloutSettings),
-    /// The group has this many members.
+    /// The group has this many desired Pods.
     #[error(
         "cannot roll out edits to {0} members: the limit is {MAX_MEMBERS}; split the group, or set rollout to parallel"
     )]
@@ -311,8 +322,9 @@ impl Summary {
             })
             .collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
-        let mut problems = problems(group, peers.len());
-        let update = workload.and_then(|workload| workload.update);
+        let desired = workload.map_or(members.len(), |workload| workload.replicas);
+        let mut problems = problems(group, desired);
+        let update = workload.and_then(|workload| workload.unfinished_update(group, peers));
         if let Some(secrets) = secrets {
             let rows = members.iter_mut().filter_map(|member| member.row.as_mut());
             for row in rows.filter(|row| row.secrets != secrets) {
@@ -444,7 +456,7 @@ fn wait(
     let has_target = |member: &MemberSummary| member.row.map(|row| row.revision == group.target);
     let unavailable = names(&|member| !member.available);
     if let Some(workload) = workload {
-        if let Some(update) = workload.update {
+        if let Some(update) = workload.unfinished_update(Some(group), peers) {
             return Some(Wait::Update(update, unavailable));
         }
         if group.phase() == RolloutPhase::Failed && will_follow_template(group, workload) {
@@ -459,6 +471,10 @@ fn wait(
     let desired = workload.map_or(members.len().max(1), |workload| workload.replicas);
     let outcome = |member: &MemberSummary| member.row.map(|row| row.outcome);
     let holders = names(&|member| member.row.is_some_and(|row| row.slot.is_some()));
+    if let Some(timeout) = members.iter().filter_map(|it| it.row?.drain).max() {
+        let draining = names(&|member| member.row.is_some_and(|row| row.drain.is_some()));
+        return Some(Wait::Drain(draining, timeout));
+    }
     if group.phase() == RolloutPhase::Failed {
         let affected = names(&|member| has_target(member) == Some(true));
         if !affected.is_empty() {
@@ -528,11 +544,11 @@ fn will_follow_template(group: &Group, workload: &Workload) -> bool {
         && (group.rows.is_empty() || rows.any(|row| row.template.is_some()))
 }
 
-/// Returns the problems of a group with this many peers.
-pub(crate) fn problems(group: Option<&Group>, peers: usize) -> Vec<Problem> {
+/// Returns the problems of a group with this many desired Pods.
+pub(crate) fn problems(group: Option<&Group>, desired: usize) -> Vec<Problem> {
     let mut problems = Vec::new();
-    if peers > MAX_MEMBERS {
-        problems.push(Problem::TooManyMembers(peers));
+    if desired > MAX_MEMBERS {
+        problems.push(Problem::TooManyMembers(desired));
     }
     let Some(group) = group else {
         return problems;

@@ -2,6 +2,7 @@
 
 mod formats;
 mod samples;
+mod updates;
 
 use std::time::Duration;
 

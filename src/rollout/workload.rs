@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RolloutError, TemplateId};
+use crate::{Group, Peer, RolloutError, Row, TemplateId};
 
 /// The result of watching the workload that owns a Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,8 +28,46 @@ pub struct Workload {
     pub replicas: usize,
     /// `spec.minReadySeconds`.
     pub min_ready: Duration,
-    /// `Some` while the status may be older than the template, or counts Pods of another template.
+    /// The number of Pods with the current template, according to the status.
+    pub updated_replicas: usize,
+    /// `Some` while the status may be older than the template, or counts Pods of another template. Decisions use
+    /// [`Workload::unfinished_update`].
     pub update: Option<Update>,
+}
+
+impl Workload {
+    /// Returns the update, unless only terminating Pods have an old template, and a Pod of the new one is available.
+    ///
+    /// A Pod on a dead node terminates forever, and the status of a DaemonSet or a StatefulSet still counts it. The rows
+    /// already show the template of each running Pod, so no member has to list the Pods.
+    pub fn unfinished_update(&self, group: Option<&Group>, peers: &[Peer]) -> Option<Update> {
+        let update = self.update?;
+        let may_count_terminating_pod = match self.reference.kind {
+            WorkloadKind::Deployment => false,
+            WorkloadKind::StatefulSet => peers.iter().any(|peer| peer.terminating),
+            // A Pod that was assigned to a dead node has never had an endpoint.
+            WorkloadKind::DaemonSet => true,
+        };
+        let has_ended =
+            may_count_terminating_pod && group.is_some_and(|it| self.is_template_of_all(it, peers));
+        (!has_ended).then_some(update)
+    }
+
+    /// Returns whether all peers that are not terminating have the current template, and one of them is available.
+    fn is_template_of_all(&self, group: &Group, peers: &[Peer]) -> bool {
+        let running = || peers.iter().filter(|peer| !peer.terminating);
+        let row = |peer: &Peer| group.rows.get(&peer.id);
+        let Some(available) = running().filter(|peer| peer.serving).find_map(row) else {
+            return false;
+        };
+        // A Pod that starts between two releases can report the later template, but its label then differs.
+        let is_current = |row: &Row| {
+            row.template == Some(self.template) && row.template_hash == available.template_hash
+        };
+        // A Pod that has never been healthy has no row, so only the status can account for it.
+        let is_counted = self.updated_replicas >= running().count();
+        running().all(|peer| row(peer).map_or(is_counted, is_current))
+    }
 }
 
 /// The state of a workload's unfinished update.

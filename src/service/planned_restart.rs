@@ -104,6 +104,15 @@ enum WaveDecision {
     Wait(Duration),
 }
 
+/// The durations that determine when a wave begins.
+#[derive(Debug, Clone, Copy)]
+struct WaveTiming {
+    /// The shortest time between two waves.
+    interval: Duration,
+    /// How long a program can take to exit.
+    stop_timeout: Duration,
+}
+
 /// The progress of the waves since this member first needed the restart.
 #[derive(Debug, Clone, Copy)]
 struct Waves {
@@ -123,12 +132,17 @@ impl Waves {
         }
     }
 
-    fn decide(&mut self, group: WavePosition, interval: Duration, now: Duration) -> WaveDecision {
+    fn decide(&mut self, group: WavePosition, timing: WaveTiming, now: Duration) -> WaveDecision {
+        let WaveTiming {
+            interval,
+            stop_timeout,
+        } = timing;
         while !group.is_degraded && self.begun <= group.wave && self.next_at <= now {
             self.begun += 1;
             self.next_at = now.saturating_add(interval);
         }
-        let scheduled = interval.saturating_mul(group.wave);
+        // A member of an earlier wave is unavailable for as long as its previous program is stopping.
+        let scheduled = interval.max(stop_timeout).saturating_mul(group.wave);
         let deadline = scheduled.saturating_add(self.since + MAX_UNAVAILABLE_WAIT);
         if !group.is_degraded && self.begun > group.wave {
             WaveDecision::Now
@@ -158,6 +172,13 @@ pub(super) struct Situation<'a> {
 }
 
 impl Situation<'_> {
+    fn wave_timing(&self) -> WaveTiming {
+        WaveTiming {
+            interval: self.wave_interval(),
+            stop_timeout: self.program.stop_timeout(),
+        }
+    }
+
     /// Returns the time between two waves. The endpoints must be able to show one wave before the next begins.
     fn wave_interval(&self) -> Duration {
         let settings = self.configuration.settings();
@@ -305,8 +326,7 @@ impl RestartGate {
         let mut waves = self.previous_waves.take()?;
         let mut group = self.group(situation).filter(|group| group.wave_count > 1)?;
         group.wave = group.wave_count;
-        let WaveDecision::Wait(until) =
-            waves.decide(group, situation.wave_interval(), situation.now)
+        let WaveDecision::Wait(until) = waves.decide(group, situation.wave_timing(), situation.now)
         else {
             return None;
         };
@@ -411,7 +431,7 @@ impl RestartGate {
             WaveDecision::Wait(until)
         } else {
             let waves = self.waves.get_or_insert(Waves::new(situation.now));
-            waves.decide(group, situation.wave_interval(), situation.now)
+            waves.decide(group, situation.wave_timing(), situation.now)
         };
         let (line, text): (fn(&'static str) -> LogRecord, _) = match decision {
             WaveDecision::Now => return true,

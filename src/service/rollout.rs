@@ -371,6 +371,10 @@ impl Rollout {
             health,
             fails_check: matches!(facts.program.condition(), Condition::Failing(_)),
             wants_restart: wants_slot || is_restarting,
+            drain: facts
+                .program
+                .is_stopping_for_restart()
+                .then(|| facts.program.stop_timeout()),
             leader: facts.leadership.leader_term().is_some(),
             role: facts.leadership.rollout_role(facts.program),
             terminating: facts.observed.termination.is_some(),

@@ -333,6 +333,7 @@ macro_rules! table {
                 { rollout_max_unavailable: MaxUnavailable = parsed(max_unavailable).unwrap_or(MaxUnavailable::Count(1)) };
             RolloutTimeout ["rollout-timeout" "DURATION" Pod Is("5m")]
                 "Time that a member can take to become healthy with a new revision before the rollout fails"
+                + "In a restart, this time begins when the previous program has exited."
                 { rollout_timeout: Duration = positive() };
             Strict ["strict" "BOOL" Pod Is("false")]
                 "Treat undefined values in templates as errors"

@@ -79,6 +79,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         let row = Row {
             revision: revision(greeting),
             slot: *slot,
+            drain: None,
             outcome: kubesup_rollout::Outcome::Applied,
             evidence: Some(kubesup_rollout::Evidence::Tested),
             secrets: kubesup_rollout::SecretsId::default(),

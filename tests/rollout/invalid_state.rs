@@ -220,11 +220,30 @@ fn forged_stable_revision_reaches_only_new_pods_which_report_it() {
 #[ignore = "needs an API server: run make test"]
 fn oversized_group_delays_edits() {
     let mut group = Group::new(1);
-    group.strangers = 200;
+    group.deploy(201);
+    group.finish_update();
     group.expect_error(0, "the limit is 200");
     group.edit("new");
     group.assert_no_loads();
     group.assert_undisturbed(0);
-    group.strangers = 0;
+    group.deploy(1);
+    group.finish_update();
     group.settle("Complete", "new");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn surge_beyond_limit_does_not_fail_release() {
+    let mut group = Group::new(1);
+    group.strangers = 205;
+    group.deploy(170);
+    group.report_updated(0);
+    group.expect_status("demo-204");
+    let outcome = group.wait("3s");
+    assert_outcome(
+        &outcome,
+        1,
+        "did not finish within 3s: waiting for the workload's rolling update",
+    );
+    assert!(!outcome.stdout.contains("the limit"), "{outcome:?}");
 }

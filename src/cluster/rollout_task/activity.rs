@@ -60,6 +60,7 @@ mod tests {
         let row = |member| Row {
             revision: ConfigMapRevision::new(Contents::new()).id(),
             slot: (member < holders).then_some(Slot::Reload),
+            drain: None,
             outcome: Outcome::Applied,
             evidence: None,
             secrets: SecretsId::default(),

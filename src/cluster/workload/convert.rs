@@ -87,6 +87,7 @@ impl From<Fields> for WorkloadObject {
             None
         };
         let min_ready = u64::try_from(fields.min_ready_seconds.unwrap_or_default());
+        let new = usize::try_from(fields.updated_pods.unwrap_or_default()).unwrap_or_default();
         let workload = Workload {
             reference: WorkloadRef {
                 kind: fields.kind,
@@ -95,6 +96,7 @@ impl From<Fields> for WorkloadObject {
             template: TemplateId::of(serde_json::to_vec(&fields.template).unwrap_or_default()),
             replicas: usize::try_from(fields.replicas).unwrap_or_default(),
             min_ready: Duration::from_secs(min_ready.unwrap_or_default()),
+            updated_replicas: if is_observed { new } else { 0 },
             update,
         };
         // The API server rejects an invalid selector.
@@ -107,7 +109,6 @@ impl From<Fields> for WorkloadObject {
             spec: fields.template.spec,
             status: None,
         };
-        let new = usize::try_from(fields.updated_pods.unwrap_or_default()).unwrap_or_default();
         let all = usize::try_from(fields.pods).unwrap_or_default();
         let old = all.saturating_sub(new);
         WorkloadObject {
@@ -168,8 +169,8 @@ impl From<DaemonSet> for WorkloadObject {
             replicas: status.desired_number_scheduled,
             min_ready_seconds: spec.min_ready_seconds,
             observed_generation: status.observed_generation,
-            // Both numbers count the oldest Pod of each node. A new node without a Pod is therefore no update, and an
-            // update with `maxSurge` lasts until the last old Pod is gone.
+            // Both numbers count the oldest Pod of each node, even if it is terminating. A new node without a Pod is
+            // therefore no update.
             pods: status.current_number_scheduled,
             updated_pods: status.updated_number_scheduled,
             strategy: if strategy.type_.as_deref() == Some("OnDelete") {

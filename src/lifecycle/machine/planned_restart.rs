@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::super::status::TerminationReason;
 use super::super::{Command, Hook, Notice, Now, RestartPermit};
-use super::{Lifecycle, RunState};
+use super::{Lifecycle, NextStep, RunState};
 
 impl Lifecycle {
     /// Returns whether a planned restart is waiting for [`Event::RestartPermitted`](crate::Event::RestartPermitted).
@@ -23,6 +23,25 @@ impl Lifecycle {
     /// Returns whether a restart has its permit, and the next process has not started yet.
     pub fn is_restart_permitted(&self) -> bool {
         matches!(self.restart_due, Some((Some(_), _))) || self.drains_for_restart()
+    }
+
+    /// Returns whether the previous program is draining or stopping for a planned restart.
+    pub fn is_stopping_for_restart(&self) -> bool {
+        match self.state {
+            RunState::Draining { .. } => self.drains_for_restart(),
+            RunState::Stopping(next) | RunState::CleaningUp(next, _) | RunState::PostStop(next) => {
+                next == NextStep::Restart
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns how long a program can take to exit after the stop signal of a restart.
+    pub fn stop_timeout(&self) -> Duration {
+        let grace = self.policy.grace;
+        self.policy
+            .shutdown_timeout
+            .map_or(grace, |timeout| timeout.min(grace))
     }
 
     /// Returns whether a permit would begin an early drain.

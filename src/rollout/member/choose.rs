@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::{Attempt, ContainerHistory, Member, MemberState, WORKLOAD_TIMEOUT};
+use super::{Attempt, ContainerHistory, Member, MemberState, ReturnRestart, WORKLOAD_TIMEOUT};
 use crate::client::Watch;
 use crate::{
-    AttemptSpec, ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Group, MemberHealth, Slot,
-    Stage,
+    AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Group, MemberHealth,
+    Slot, Stage,
 };
 
 /// The reason for a change of the revision, which determines the next state.
@@ -75,7 +75,7 @@ impl Member {
             }
             // 1 and 2: a container starts with the latest or the stable revision.
             MemberState::Waiting if self.local.written.is_none() => return self.start(now),
-            // 6: the member that fails an edit returns without a slot.
+            // 6: the member that fails an edit returns to its previous files without a slot.
             _ if has_failed => return Some((Choice::Return, self.fallback(self.attempted()?)?)),
             // 7: a retry lasts until it fails, or is no longer needed.
             MemberState::Retrying(attempt) if self.latest() == Some(attempt.revision()) => {
@@ -118,7 +118,16 @@ impl Member {
         let may_attempt = self.has_slot_for(next.id())
             || self.is_promoted(next.id())
             || self.may_fix_without_slot();
-        may_attempt.then_some((Choice::Try, next))
+        // 6: a member that is down with a failed edit returns, even if its health checks have not reached the threshold.
+        let is_harmed = self.is_witness()
+            && self.is_down()
+            && self.attempted().is_some_and(|it| self.has_failed(it));
+        let choice = if is_harmed && self.is_return(next.id()) {
+            Choice::Return
+        } else {
+            Choice::Try
+        };
+        may_attempt.then_some((choice, next))
     }
 
     /// Enters the state for a choice. Returns an event if the member loads the stored copy.
@@ -177,10 +186,25 @@ impl Member {
             }
             // The failed revision never reached the program.
             Choice::Return if self.written() == Some(revision) => MemberState::Steady(attempt),
-            Choice::Return => MemberState::Returning(attempt),
+            Choice::Return => MemberState::Returning {
+                attempt,
+                restart: self.return_restart(now),
+            },
             Choice::Retry => MemberState::Retrying(attempt),
         };
         is_stored.then_some(Event::StoredCopy(revision))
+    }
+
+    /// Decides when the program may restart after the attempted revision has failed on this member.
+    fn return_restart(&self, now: Duration) -> ReturnRestart {
+        let is_follower = matches!(self.state, MemberState::Trying { .. })
+            && self.group().is_some_and(|group| !self.is_canary(group));
+        let is_only_unhealthy = matches!(self.symptom(now), None | Some((Cause::Health, _)));
+        if is_follower && is_only_unhealthy {
+            ReturnRestart::WithSlot
+        } else {
+            ReturnRestart::Immediately
+        }
     }
 
     /// Returns whether a change to the revision undoes a failed or reverted edit.

@@ -60,9 +60,13 @@ impl Member {
         let keeps_old_files = matches!(cause, Cause::Rejected | Cause::Reload)
             && self.local.health == MemberHealth::Healthy;
         let counts = match &self.state {
-            MemberState::Waiting | MemberState::Returning(_) | MemberState::Retrying(_) => false,
+            MemberState::Waiting | MemberState::Returning { .. } | MemberState::Retrying(_) => {
+                false
+            }
             MemberState::Starting(_) | MemberState::Steady(_) => is_open && keeps_old_files,
-            MemberState::Trying { .. } if self.is_witness() => !self.may_lack_quorum(cause),
+            MemberState::Trying { .. } if self.is_witness() => {
+                self.has_failed(revision) || !self.may_lack_quorum(cause)
+            }
             // The program did not work before either, and the edit can be a part of the fix.
             MemberState::Trying { attempt, .. } => {
                 let is_overdue = attempt.since.saturating_add(self.config.settings.timeout) <= now;

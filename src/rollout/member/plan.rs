@@ -6,8 +6,7 @@ use super::{Attempt, Baseline, CHECK_DELAY, ContainerHistory, Member, RELEASE_DE
 use crate::client::StateWrite;
 use crate::{
     Canary, Cause, ConfigMapRevision, ConfigMapRevisionId, Event, Evidence, Group, Load,
-    MAX_MEMBERS, MAX_STORED_BYTES, Outcome, RolloutState, Row, SecretProgress, Slot,
-    StableTemplate, Stage,
+    MAX_STORED_BYTES, Outcome, RolloutState, Row, SecretProgress, Slot, StableTemplate, Stage,
 };
 
 impl Member {
@@ -71,8 +70,7 @@ impl Member {
 
     fn new_group(&self) -> Option<Group> {
         let stable = self.own_copy()?.id();
-        let is_possible =
-            self.history > ContainerHistory::New && self.roster.peers().len() <= MAX_MEMBERS;
+        let is_possible = self.history > ContainerHistory::New && !self.is_oversized();
         is_possible.then(|| Group {
             workload: None,
             template: None,
@@ -107,7 +105,8 @@ impl Member {
 
     /// Applies the changes that only a listed, running member makes.
     fn advance(&self, group: &mut Group, events: &mut Vec<Event>, now: Duration) {
-        if self.roster.peers().len() > MAX_MEMBERS {
+        // Each write goes to every member, so more Pods join an oversized group only to roll back.
+        if self.is_oversized() && self.row().is_none() && !self.needs_rollback(group) {
             return;
         }
         let (stable, was_unconfirmed) = (group.stable, group.stage == Stage::Unconfirmed);
@@ -140,6 +139,15 @@ impl Member {
         }
     }
 
+    /// Returns whether this member has an edit that has failed or was reverted.
+    fn needs_rollback(&self, group: &Group) -> bool {
+        let Some(next) = self.latest_or_fallback().map(ConfigMapRevision::id) else {
+            return false;
+        };
+        let is_revert = next == group.stable || (next == group.target && group.is_revert());
+        self.attempted() != Some(next) && (self.is_return(next) || is_revert)
+    }
+
     /// Records the workload. Returns whether a failed target gets another attempt, because the template has changed.
     fn follow_template(&self, group: &mut Group) -> bool {
         let Some(workload) = self.workload() else {
@@ -154,7 +162,7 @@ impl Member {
         // A Pod that is still starting would follow the failed target as soon as the failure is lifted.
         let is_starting =
             self.ready_since().is_none() || self.roster.available() < workload.replicas;
-        if workload.update.is_some() || (is_starting && group.failure().is_some()) {
+        if self.is_workload_updating() || (is_starting && group.failure().is_some()) {
             return false;
         }
         let previous = group.template.replace(workload.template);
@@ -202,7 +210,7 @@ impl Member {
         if group.is_release && may_be_fallback && self.stable_template().is_none() {
             return;
         }
-        let id = match (workload.update, self.template) {
+        let id = match (self.workload_update(), self.template) {
             (Some(_), Some(template)) => template,
             _ => workload.template,
         };
@@ -298,9 +306,16 @@ impl Member {
             Outcome::Applied | Outcome::Signaled => self.evidence(revision),
             Outcome::Pending | Outcome::Broken => None,
         };
+        let drain = match self.long_drain_at() {
+            Some(at) if at <= now => self.local.drain,
+            _ => None,
+        };
+        // The kubelet can stop a container whose program has closed its ports, before any program has run the edit.
+        let awaits_start = drain.is_some() && attempt.in_use_since.is_none();
         let row = Row {
             revision,
             slot,
+            drain,
             outcome,
             evidence,
             is_unchanged: evidence.is_some() && self.local.without_effect == Some(revision),
@@ -309,7 +324,7 @@ impl Member {
             load: self.load(outcome, old),
             role: self.role(revision, now),
             is_fallback,
-            exit_fails: !is_fallback && is_witness && !self.may_be_crash_looping(),
+            exit_fails: !is_fallback && is_witness && !awaits_start && !self.may_be_crash_looping(),
             template: self.template,
             template_hash: self.config.template_hash,
             settings: self.config.settings,
@@ -375,6 +390,7 @@ impl Member {
         }
         if next != group.target
             || !self.is_edit_due(now)
+            || (self.is_oversized() && !self.needs_rollback(group))
             || (self.is_stopped(group) && !self.is_down())
         {
             return None;
@@ -417,7 +433,8 @@ impl Member {
         // These slots can exceed the budget. They stop the other members until this member works again.
         let is_recovering =
             self.state.is_returning() && now < attempt.since.saturating_add(settings.timeout);
-        if self.local.wants_restart && (is_recovering || self.may_claim_restart(group, held, now)) {
+        let restarts_now = is_recovering && !self.state.returns_with_slot();
+        if self.local.wants_restart && (restarts_now || self.may_claim_restart(group, held, now)) {
             return Some(Slot::Restart);
         }
         if is_recovering || self.is_suspect() {
@@ -447,7 +464,13 @@ impl Member {
         }
         let is_for_secret =
             self.local.secrets == SecretProgress::Loading && self.ready_since().is_some();
-        if held == Some(Slot::Reload) && self.can_spare(group) && !is_for_secret {
+        // The reload slot of a returning member can exceed the budget.
+        let restarts = self
+            .other_rows(group)
+            .filter(|row| row.slot == Some(Slot::Restart));
+        let has_restart_room = restarts.count() < group.budget(self.desired_replicas());
+        if held == Some(Slot::Reload) && has_restart_room && self.can_spare(group) && !is_for_secret
+        {
             return true;
         }
         if !self.restart_needs_slot() || held == Some(Slot::Restart) {
@@ -464,13 +487,8 @@ impl Member {
                 .waiting_since()
                 .is_some_and(|at| at.saturating_add(timeout) <= now);
         // A member that has loaded a Secret keeps its slot while it waits for this member to become available.
-        let restarts = self
-            .other_rows(group)
-            .filter(|row| row.slot == Some(Slot::Restart));
         let has_room = self.has_room(group)
-            || (self.is_down()
-                && group.secret_floor.is_some()
-                && restarts.count() < group.budget(self.desired_replicas()));
+            || (self.is_down() && group.secret_floor.is_some() && has_restart_room);
         (is_safe && has_room) || (is_overdue && self.other_slots(group) == 0)
     }
 

@@ -34,8 +34,7 @@ impl Member {
 
     /// Returns whether the workload's controller is about to replace this Pod.
     pub(super) fn is_being_replaced(&self) -> bool {
-        let update = self.workload().and_then(|workload| workload.update);
-        update == Some(Update::Progressing) && !self.is_newest(self.template)
+        self.workload_update() == Some(Update::Progressing) && !self.is_newest(self.template)
     }
 
     /// Returns whether fewer Pods work than before a member loaded a Secret.

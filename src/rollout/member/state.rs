@@ -5,7 +5,7 @@
 //! - Without the canary, a container whose cache has an own copy and no failure begins in `Trying`.
 //! - `Trying` withdraws an edit, and tries the previous revision, if the group cannot afford the edit's restart.
 //! - A return skips `Returning` if the edit was never written, or if the program has never been healthy.
-//! - A member that follows the failure of another member returns through `Trying`, with a slot.
+//! - A member that follows the failure of another member returns through `Trying`, with a slot, unless it is down.
 //! - `Retrying` also returns if another member works without the edit.
 
 use std::time::Duration;
@@ -29,9 +29,21 @@ pub enum MemberState {
         previous: Option<ConfigMapRevision>,
     },
     /// The member has left a revision that failed on it, and the program has not recovered yet.
-    Returning(Attempt),
+    Returning {
+        attempt: Attempt,
+        restart: ReturnRestart,
+    },
     /// The member uses a revision that is still marked as failed, because the fallback does not work either.
     Retrying(Attempt),
+}
+
+/// When the program restarts, if a return needs a restart. A reload never waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReturnRestart {
+    Immediately,
+    /// Bad health is the only symptom. The cause can be the outage of a dependency, which every member notices at the
+    /// same time, and after which a program that is still running recovers sooner than one that has to start.
+    WithSlot,
 }
 
 impl MemberState {
@@ -41,7 +53,7 @@ impl MemberState {
             MemberState::Starting(attempt)
             | MemberState::Steady(attempt)
             | MemberState::Trying { attempt, .. }
-            | MemberState::Returning(attempt)
+            | MemberState::Returning { attempt, .. }
             | MemberState::Retrying(attempt) => Some(attempt),
         }
     }
@@ -52,13 +64,23 @@ impl MemberState {
             MemberState::Starting(attempt)
             | MemberState::Steady(attempt)
             | MemberState::Trying { attempt, .. }
-            | MemberState::Returning(attempt)
+            | MemberState::Returning { attempt, .. }
             | MemberState::Retrying(attempt) => Some(attempt),
         }
     }
 
     pub fn is_returning(&self) -> bool {
-        matches!(self, MemberState::Returning(_))
+        matches!(self, MemberState::Returning { .. })
+    }
+
+    pub fn returns_with_slot(&self) -> bool {
+        matches!(
+            self,
+            MemberState::Returning {
+                restart: ReturnRestart::WithSlot,
+                ..
+            }
+        )
     }
 
     pub fn is_retrying(&self) -> bool {

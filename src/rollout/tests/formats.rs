@@ -10,11 +10,12 @@ fn config_maps(value: &str) -> ConfigMapRevision {
 }
 
 /// Returns a group in which Pod `a` is the canary for a new revision.
-fn group() -> Group {
+pub(super) fn group() -> Group {
     let (stable, target) = (config_maps("old").id(), config_maps("new").id());
     let row = |revision, slot| Row {
         revision,
         slot,
+        drain: None,
         outcome: Outcome::Applied,
         evidence: Some(crate::Evidence::Tested),
         secrets: crate::SecretsId::default(),

@@ -31,6 +31,7 @@ fn row(line: usize) -> Row {
     Row {
         revision,
         slot: pick(line, &[None, Some(Slot::Reload), Some(Slot::Restart)]),
+        drain: None,
         outcome: pick(line, &[Outcome::Pending, Signaled, Applied, Broken]),
         evidence: evidence.get(line).copied(),
         is_unchanged: line == 1,

@@ -101,6 +101,31 @@ struct Loaded {
     earlier_failures: u32,
 }
 
+/// The time limit for becoming healthy.
+#[derive(Debug, Clone, Copy)]
+enum Deadline {
+    At(Duration),
+    /// The previous program is stopping, which can take the whole grace period. This much time remains afterward.
+    Paused(Duration),
+}
+
+impl Deadline {
+    fn advance(self, is_paused: bool, now: Duration) -> Deadline {
+        match self {
+            Deadline::At(at) if is_paused && now < at => Deadline::Paused(at.saturating_sub(now)),
+            Deadline::Paused(remaining) if !is_paused => Deadline::At(now + remaining),
+            unchanged => unchanged,
+        }
+    }
+
+    fn at(self) -> Option<Duration> {
+        match self {
+            Deadline::At(at) => Some(at),
+            Deadline::Paused(_) => None,
+        }
+    }
+}
+
 /// Follows the program from one change of the accepted revision to the next.
 #[derive(Debug, Default)]
 #[expect(
@@ -122,7 +147,7 @@ pub(crate) struct Verifier {
     /// Whether the window has ended, but a health check that was due during the window has no result yet.
     awaits_check: bool,
     /// When the program must be healthy.
-    deadline: Option<Duration>,
+    deadline: Option<Deadline>,
     /// Why the program is unhealthy or overdue at the moment.
     health_error: Option<RevisionError>,
     warning: NewWarning,
@@ -272,8 +297,13 @@ impl Verifier {
         let is_loaded = is_written && self.loaded.is_some();
         let is_suspended = input.awaits_kubelet || (input.awaits_restart && !is_loaded);
         let is_timed = (is_starting || self.awaits_health()) && !is_suspended;
-        self.deadline = is_timed.then(|| self.deadline.unwrap_or(now + input.timeout));
-        let is_overdue = self.deadline.is_some_and(|at| at <= now);
+        let deadline = self.deadline.unwrap_or(Deadline::At(now + input.timeout));
+        self.deadline =
+            is_timed.then(|| deadline.advance(input.program.is_stopping_for_restart(), now));
+        let is_overdue = self
+            .deadline
+            .and_then(Deadline::at)
+            .is_some_and(|at| at <= now);
         let has_warned_too_long = self
             .warning
             .deadline
@@ -375,7 +405,10 @@ impl Verifier {
         let loaded = self.loaded.map(|it| it.at).filter(|at| now < *at);
         let is_waiting = self.state == ProgramState::Healthy && !self.awaits_check;
         let window_end = self.window_end.filter(|_| is_waiting);
-        let deadline = self.deadline.filter(|_| self.health_error.is_none());
+        let deadline = self
+            .deadline
+            .and_then(Deadline::at)
+            .filter(|_| self.health_error.is_none());
         let warning = self.warning.deadline.filter(|at| now < *at);
         [loaded, window_end, deadline, warning]
             .into_iter()

@@ -15,7 +15,7 @@ use crate::world::Edit::{
 };
 use crate::world::{
     Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, ProbeTarget, Reload,
-    SecretSource, Setup, Strategy, World,
+    SETUP, SecretSource, Setup, Strategy, World,
 };
 use crate::{map_in_parallel, secs};
 
@@ -58,6 +58,8 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
         write_time: Duration::from_millis(rng.choice([0, 2, 20, 100]).unwrap()),
         check_time: Duration::from_millis(rng.choice([0, 30, 300, 1500]).unwrap()),
+        startup: SETUP.startup,
+        shutdown: SETUP.shutdown,
     }
 }
 

@@ -10,6 +10,7 @@ mod programs;
 mod regressions;
 mod reloads;
 mod reports;
+mod restarts;
 mod reverts;
 mod rules;
 

@@ -29,7 +29,7 @@ pub use controller::Strategy;
 pub use excuses::Excuse;
 pub use group::Needs;
 pub use guarantees::Guarantee;
-pub use pod::{ProbeTarget, pod_name};
+pub use pod::{ProbeTarget, peer, pod_name};
 pub use program::{Edit, Image, Reload, SecretSource};
 pub use quirks::Quirk;
 
@@ -45,6 +45,9 @@ use kubesup_rollout::{
     Group, MaxUnavailable, Patch, Peer, RolloutPhase, RolloutState, Summary, Verdict,
 };
 use kubesup_service::{Input, Signal};
+
+/// The index in the name of the first Pod of [`World::set_pending_replicas`].
+const FIRST_PENDING_POD: usize = 20;
 
 /// The fixed properties of a world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -92,6 +95,10 @@ pub struct Setup {
     /// The duration of each render and of each write.
     pub write_time: Duration,
     pub check_time: Duration,
+    /// The time from the start of a program until it works.
+    pub startup: Duration,
+    /// The time from the stop signal until a program exits. The grace period is long enough for that.
+    pub shutdown: Duration,
 }
 
 impl Setup {
@@ -153,6 +160,8 @@ pub const SETUP: Setup = Setup {
     latency: Duration::from_millis(5),
     write_time: Duration::ZERO,
     check_time: Duration::ZERO,
+    startup: secs(2),
+    shutdown: Duration::from_millis(500),
 };
 
 /// An existing chart that runs kubesup as its entrypoint, and keeps its own probe and Secret volume.
@@ -199,6 +208,8 @@ pub struct World {
     /// The Pods that have existed, in order of creation.
     pub pods: Vec<Pod>,
     spec: Spec,
+    /// The number of additional Pods that the workload wants. They have endpoints, but never start.
+    pending_replicas: usize,
     /// The content of each ConfigMap in [`NAMES`].
     edits: [Edit; NAMES.len()],
     pub state: Arc<RolloutState>,
@@ -251,6 +262,7 @@ impl World {
                 is_outdated: true,
                 is_readable: true,
             },
+            pending_replicas: 0,
             edits: [Edit::Old; NAMES.len()],
             state: Arc::default(),
             version: 0,
@@ -283,7 +295,8 @@ impl World {
         let mut world = World::cold(setup);
         // A new group waits for its Lease to expire.
         let startup = if setup.has_leader { 40 } else { 15 };
-        world.run(setup.long().as_secs() + startup);
+        let slowness = setup.startup.saturating_sub(SETUP.startup);
+        world.run((setup.long() + slowness).as_secs() + startup);
         assert!(world.all_run(Edit::Old), "{setup:?}");
         world.log = Log::default();
         world
@@ -306,6 +319,17 @@ impl World {
         let pods = self.pods.iter().enumerate();
         pods.filter(|(_, pod)| pod.status != Status::Gone)
             .filter_map(|(index, pod)| Some((index, pod.serving?, pod.status != Status::Active)))
+            .chain(
+                (0..self.pending_replicas).map(|index| (FIRST_PENDING_POD + index, false, false)),
+            )
+    }
+
+    /// Makes the workload want this many more Pods, without the cost of simulating them.
+    pub fn set_pending_replicas(&mut self, count: usize) {
+        self.pending_replicas = count;
+        self.history.most_replicas += count;
+        self.notify_all(Channel::Workload);
+        self.propagate();
     }
 
     pub fn peers(&self) -> Vec<Peer> {

@@ -189,7 +189,8 @@ fn slow_start_delays_all_later_waves() {
 fn wait_for_unavailable_members_is_limited() {
     for (others, seconds, then) in [
         (["!x", "y"], 300, Phase::Draining),
-        (["a", "-y"], 315, Phase::Draining),
+        // The program of the earlier wave has 30 seconds to stop.
+        (["a", "-y"], 330, Phase::Draining),
         (["!x", "!y"], 300, Phase::Stopping),
     ] {
         let mut simulator = standalone(&others);

@@ -130,7 +130,11 @@ impl<'a> SelectedGroup<'a> {
         let owner = match recorded.or(self.arguments.flags.workload.as_ref()) {
             None => Owner::Unknown,
             Some(reference) => match self.read_workload(reference).await {
-                Ok(object) => Owner::Known(Box::new(object)),
+                Ok(mut object) => {
+                    // The report prints this field.
+                    object.workload.update = object.workload.unfinished_update(group, &peers);
+                    Owner::Known(Box::new(object))
+                }
                 Err(error) if error.kind == ErrorKind::Missing => Owner::Missing(error),
                 Err(error) if error.kind == ErrorKind::Rejected => Owner::Forbidden(error),
                 Err(error) => return Err(error),

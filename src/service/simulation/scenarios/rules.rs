@@ -5,13 +5,13 @@ use crate::world::Edit::{
     Huge, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, Typo, Unhealthy,
 };
 use crate::world::{
-    Access, CHART, Change, Image, Reload, SETUP, Setup, Strategy, World, objects, pod_name,
+    Access, CHART, Change, Image, Reload, SETUP, Setup, Strategy, World, objects, peer, pod_name,
 };
 use kubesup_rollout::MaxUnavailable::Count;
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{
     ErrorKind, Event, MAX_MEMBERS, Problem, RolloutError, RolloutSettings, StateError,
-    StoredCopyError, Update, Wait, stored_copy_key,
+    StoredCopyError, Summary, Update, Wait, stored_copy_key,
 };
 use kubesup_service::Input;
 use kubesup_state::{Delta, WatchKey};
@@ -567,7 +567,7 @@ fn unusable_state_holds_members_and_starts_new_pods() {
         let start = if access == Access::ReadOnly { Old } else { New };
         assert_eq!(world.log.selections, [(3, start)]);
         world.assert_settles(Complete, New);
-        assert_eq!(world.errors(0), [""; 0]);
+        assert!(world.errors(0).is_empty());
     }
 }
 
@@ -636,12 +636,55 @@ fn different_settings_warn_and_use_lowest_budget() {
 #[test]
 fn oversized_group_holds_edits() {
     let mut world = group(1, Reload::Confirming);
-    let endpoints = (0..=MAX_MEMBERS).map(|index| (index, true, false));
-    world.step(0, Input::Observed(vec![objects::slice(endpoints)]));
+    world.set_pending_replicas(MAX_MEMBERS);
     world.change(Change::Edit(New));
     world.run(3600);
     assert_eq!(world.log.selections, []);
     assert_eq!(world.errors(0), [Problem::TooManyMembers(201).to_string()]);
+    world.set_pending_replicas(0);
+    world.within(90, |it| it.all_run(New) && it.gate() == Complete);
+}
+
+#[test]
+fn surge_does_not_count_toward_limit() {
+    let mut world = group(1, Reload::Confirming);
+    let endpoints = (0..=MAX_MEMBERS).map(|index| (index, true, index > 0));
+    world.step(0, Input::Observed(vec![objects::slice(endpoints)]));
+    assert!(world.errors(0).is_empty());
+    let peers = (0..=MAX_MEMBERS).map(|index| peer(index, true, false));
+    let peers: Vec<_> = peers.collect();
+    let summary = Summary::new(&world.state, &peers, Some(&world.workload()), None);
+    assert_eq!(summary.problems, []);
+}
+
+/// Returns a group that has grown beyond the limit in the last window of an edit. Its last Pod has not joined.
+fn oversized_during_rollout() -> World {
+    let mut world = after(Change::Edit(New));
+    world.within(60, |it| it.all_run(New));
+    world.set_pending_replicas(MAX_MEMBERS);
+    world.change(Change::Scale(4));
+    world.within(10, |it| it.all_run(New));
+    world.run(3);
+    assert_eq!(world.group().rows.len(), 3);
+    world
+}
+
+#[test]
+fn oversized_group_rolls_back_failed_edit() {
+    let mut world = oversized_during_rollout();
+    world.change(Change::Exit(0));
+    world.within(60, |it| it.all_run(Old) && it.gate() == Failed);
+}
+
+#[test]
+fn oversized_group_applies_revert() {
+    // The edit is stable after the longer time.
+    for seconds in [0, 60] {
+        let mut world = oversized_during_rollout();
+        world.run(seconds);
+        world.change(Change::Edit(Old));
+        world.within(60, |it| it.all_run(Old));
+    }
 }
 
 #[test]

@@ -24,9 +24,7 @@ use super::program::{Content, Program, Role};
 use super::{CHANNELS, Channel, Edit, Guarantee, Reload, World};
 use crate::secs;
 
-const STARTUP: Duration = secs(2);
 const RELOAD: Duration = Duration::from_millis(500);
-const SHUTDOWN: Duration = Duration::from_millis(500);
 
 /// The cache directory, with the supervisor's interval between writes.
 #[derive(Default)]
@@ -368,8 +366,9 @@ impl World {
             Command::Kill(Hook::Check) => container.kill_check(),
             Command::Signal { job: Hook::Run, .. } => {
                 self.begin_shutdown(index);
+                let stops_at = now + self.setup.shutdown;
                 if let Some(program) = &mut self.container(index).program {
-                    program.stops_at.get_or_insert(now + SHUTDOWN);
+                    program.stops_at.get_or_insert(stops_at);
                 }
             }
             Command::Kill(Hook::Run) => self.end_program(index, 137),
@@ -416,7 +415,8 @@ impl World {
     }
 
     fn start_program(&mut self, index: usize) {
-        let (up_at, content) = (self.now + STARTUP, self.container(index).disk.unwrap());
+        let up_at = self.now + self.setup.startup;
+        let content = self.container(index).disk.unwrap();
         self.log
             .record(self.now, index, format_args!("starts with {content:?}"));
         self.log.starts.push((index, content.edit));

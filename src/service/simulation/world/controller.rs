@@ -99,8 +99,9 @@ impl World {
                 name: "web".into(),
             },
             template: self.spec.template.id(),
-            replicas: self.spec.replicas,
+            replicas: self.spec.replicas + self.pending_replicas,
             min_ready: Duration::from_secs(self.setup.min_ready_seconds),
+            updated_replicas: self.owned(true).len(),
             update: self.is_updating().then_some(update),
         }
     }

@@ -162,7 +162,7 @@ pub fn pod(setup: Setup, index: usize, template: Template) -> core::Pod {
             "labels": {"pod-template-hash": hash}, "ownerReferences": [owner],
             "annotations": annotations(setup, template),
         },
-        "spec": {"containers": [container]},
+        "spec": {"containers": [container], "terminationGracePeriodSeconds": 30 + setup.shutdown.as_secs()},
         "status": {"podIP": address(index)},
     });
     serde_json::from_value(pod).unwrap()
