@@ -21,7 +21,12 @@ pub struct ExitCause {
     pub signal: Option<i32>,
     /// The OOM kills that occurred while the process ran.
     pub out_of_memory: Option<OutOfMemory>,
+    /// Whether the job was not started, because another process has damaged the container. A start is not retried.
+    pub needs_new_container: bool,
 }
+
+/// The exit status if the program exists, but cannot be started.
+pub const CANNOT_START: i32 = 126;
 
 /// OOM kills in the container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -165,6 +170,7 @@ mod tests {
             ExitCause {
                 signal,
                 out_of_memory,
+                ..ExitCause::default()
             }
             .describe(code)
         };

@@ -95,7 +95,9 @@ pub enum Notice {
     #[display("killed remaining processes: {_0}")]
     RemainingKilled(RemainingProcesses),
     /// Some processes are still running after SIGKILL.
-    #[display("some processes are still running after SIGKILL, continuing without waiting")]
+    #[display(
+        "some processes are still running after SIGKILL, exiting so that they end with the container"
+    )]
     RemainingUnkillable,
     /// A new render requires a restart.
     #[display("restart required: {}", reason.description())]

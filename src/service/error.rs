@@ -30,6 +30,9 @@ pub enum DiskError {
     /// A link cannot be created.
     #[error("{0}")]
     Link(String),
+    /// A link that existed cannot be recreated.
+    #[error("cannot restore the link {}, because another process has changed that path", .0.display())]
+    LostLink(std::path::PathBuf),
     /// A hook cannot be started.
     #[error("cannot start hook {name}: {cause}")]
     Hook {

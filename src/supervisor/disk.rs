@@ -253,7 +253,6 @@ impl Disk {
     /// Restores drifted files, so that the program starts with the rendered content.
     pub(super) fn restore(&mut self) {
         self.return_to_accepted();
-        self.restore_links();
         let Some(files) = &mut self.files else {
             return;
         };
@@ -477,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn file_replacing_link_survives_container_restart() {
+    fn next_container_restores_replaced_link() {
         without_other_children(|| {
             let dir = tempfile::tempdir().expect("a directory");
             let top = dir.path().canonicalize().expect("a directory");
@@ -496,8 +495,10 @@ mod tests {
             Disk::new(&[])
                 .write(&write)
                 .expect("the program's file is not a conflict");
-            assert_eq!(fs::read_to_string(&link).expect("a file"), "saved");
+            assert_eq!(fs::read_to_string(&link).expect("a file"), "1");
             // Without the link record, the origin of the file is unknown.
+            fs::remove_file(&link).expect("a link");
+            fs::write(&link, "saved").expect("a file");
             fs::remove_file(top.join("root/svc/db/.linked")).expect("the link record");
             assert!(Disk::new(&[]).write(&write).is_err());
         });

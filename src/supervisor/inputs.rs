@@ -16,6 +16,7 @@ impl Supervisor {
             Done::Written(written) => self.inputs.push_back(Input::Written(written)),
             Done::Staged(Ok(())) => self.starts.add(Hook::Check, Ticket::default()),
             Done::Staged(result) => self.on_staged(result),
+            Done::Linked(result) => self.starts.link_error = result.err(),
             Done::Other => {}
         }
         self.start_ready_jobs();

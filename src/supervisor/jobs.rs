@@ -318,6 +318,7 @@ impl Jobs {
                 kills: killed.kills,
                 limit: killed.limit,
             }),
+            needs_new_container: false,
         }
     }
 

@@ -6,8 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::select_all;
+use kubesup_lifecycle::exit::CANNOT_START;
 use kubesup_lifecycle::{Event, ExitCause};
 use kubesup_os::blocking::Blocking;
+use kubesup_service::DiskError;
 use kubesup_settings::{Hook, Settings};
 
 use super::Supervisor;
@@ -24,6 +26,16 @@ pub(super) struct PendingStarts {
     prefetches: BTreeMap<Hook, Blocking<bool>>,
     /// The start event of the main process, delayed until the PID file is written.
     started: Option<(Ticket, Event)>,
+    /// The error from the last attempt to restore the links.
+    pub(super) link_error: Option<DiskError>,
+}
+
+/// Returns whether the job starts or reloads the program, which then reads its files through the links.
+fn needs_links(job: Hook) -> bool {
+    matches!(
+        job,
+        Hook::Install | Hook::Init | Hook::Run | Hook::Reconfigure | Hook::FileUpdated
+    )
 }
 
 impl PendingStarts {
@@ -81,11 +93,15 @@ impl PendingStarts {
 impl Supervisor {
     /// Starts a job as soon as its files are on disk.
     pub(super) fn start(&mut self, job: Hook) {
-        let ticket = match job {
-            _ if self.writer.is_fresh() => Ticket::default(),
+        let is_fresh = self.writer.is_fresh();
+        let mut ticket = match job {
+            _ if is_fresh => Ticket::default(),
             Hook::Run => self.writer.submit(Task::CopyRun),
             _ => self.writer.before_hooks(),
         };
+        if needs_links(job) && !is_fresh && !self.service.settings().links.is_empty() {
+            ticket = self.writer.submit(Task::RestoreLinks);
+        }
         self.starts.add(job, ticket);
         self.start_ready_jobs();
     }
@@ -95,6 +111,21 @@ impl Supervisor {
         let started = self.starts.started(&self.writer);
         self.push_event(started);
         while let Some(job) = self.starts.take(&self.writer, self.service.settings()) {
+            if let Some(error) = &self.starts.link_error
+                && needs_links(job)
+            {
+                let refused = Event::Ended {
+                    job,
+                    code: CANNOT_START,
+                    output: vec![error.to_string()],
+                    cause: ExitCause {
+                        needs_new_container: true,
+                        ..ExitCause::default()
+                    },
+                };
+                self.report_start(job, Some(refused));
+                continue;
+            }
             let context = self.writer.spawn_context();
             let Some(prefetch) = self.jobs.prefetch(job, &self.service, context) else {
                 self.start_now(job);

@@ -28,6 +28,8 @@ pub(super) enum Task {
     Invalidate,
     /// Restores drifted files.
     Restore,
+    /// Recreates the links that another process has changed.
+    RestoreLinks,
     /// Writes the executable copy of the `run` hook.
     CopyRun,
     /// Writes the PID file, or removes the file for `None`.
@@ -43,6 +45,8 @@ pub(super) enum Done {
     Written(Result<WriteReport, WriteError>),
     /// The result of staging, with all errors on failure.
     Staged(Result<(), Vec<DiskError>>),
+    /// The result of restoring the links.
+    Linked(Result<(), DiskError>),
     /// Any other task has completed.
     Other,
 }
@@ -192,6 +196,7 @@ impl Disk {
                     partial: true,
                 })),
                 Task::Stage(_) => Done::Staged(Err(errors)),
+                Task::RestoreLinks => Done::Linked(Err(DiskError::Panicked)),
                 _ => Done::Other,
             }
         })
@@ -201,6 +206,7 @@ impl Disk {
         match task {
             Task::Write(write) => return Done::Written(self.write(write)),
             Task::Stage(write) => return Done::Staged(self.stage(write)),
+            Task::RestoreLinks => return Done::Linked(self.restore_links()),
             Task::Unstage => self.unstage(),
             Task::Invalidate => self.invalidate(),
             Task::Restore => self.restore(),

@@ -60,19 +60,15 @@ fn program_reads_rendered_file_through_link() {
     namespace.config_map("demo-config", json!({"greeting": "again"}));
     wait_read(&kubesup, &format!("{FIRST}greeting=again\nport=8080\n"));
 
-    // kubesup keeps a file that the program writes in place of the link.
+    // Even without `link-replace`, kubesup also replaces a file that was written in place of the link.
     fs::remove_file(&path).expect("a link");
     fs::write(&path, "mine\n").expect("a file");
     let pid = kubesup.main_pid();
     signal_process(i32::try_from(pid).expect("a pid"), 9);
+    // The exit also rolls the edit back.
     wait_read(
         &kubesup,
-        &format!("{FIRST}greeting=again\nport=8080\nmine\n"),
-    );
-    assert!(
-        kubesup.log().contains("a file already exists"),
-        "{}",
-        kubesup.log()
+        &format!("{FIRST}greeting=again\nport=8080\n{FIRST}"),
     );
 }
 

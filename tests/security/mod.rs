@@ -5,4 +5,5 @@ mod attack;
 mod isolation;
 mod private_output;
 mod private_settings;
+mod restart;
 mod secrecy;

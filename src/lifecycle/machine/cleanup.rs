@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kubesup_settings::signal::KILL;
 
+use super::super::exit::CANNOT_START;
 use super::super::notice::{EXITED_CLEANLY, daemonized};
 use super::super::stop;
 use super::super::{CleanupScope, Command, Notice, Now, RemainingProcesses};
@@ -22,7 +23,7 @@ const AFTER_KILL: Duration = Duration::from_millis(200);
 /// How long a restart waits for remaining processes after SIGKILL.
 ///
 /// A process that is blocked on a disk or file server for this long may never exit.
-/// At the limit, kubesup logs a warning and starts the program.
+/// At the limit, kubesup exits, because that process could change the files that a new program reads.
 const RESTART_KILL_WAIT: Duration = Duration::from_secs(10);
 /// The minimum grace period for remaining processes, even if the program used up its own.
 ///
@@ -207,6 +208,10 @@ impl Lifecycle {
         };
         if cleanup.killed {
             commands.push(Command::Notify(Notice::RemainingUnkillable));
+            let then = match then {
+                NextStep::Finish(code) => NextStep::Finish(code),
+                _ => NextStep::Finish(CANNOT_START),
+            };
             return self.finish_cleanup(then, cleanup.after, now, commands);
         }
         self.mark_cleanup_killed(then, cleanup, now);

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use kubesup_settings::OnExit;
-
 use super::super::restart::SPAWN_RETRY_DELAY;
 use super::super::status::TerminationReason;
 use super::cleanup::After;
@@ -40,7 +38,7 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        let code = end.code;
+        let (code, is_final) = (end.code, self.is_final(end.cause));
         if !matches!(self.state, RunState::Waiting { .. }) {
             // Shutdown has begun and handles the cleanup.
             return;
@@ -65,7 +63,7 @@ impl Lifecycle {
         self.record_last_exit(job, ended, end, Requested::No, now);
         let duration = now.mono.saturating_sub(ended.since);
         let settings = &self.policy.settings;
-        if self.is_terminating() || settings.on_exit == OnExit::Exit {
+        if is_final {
             self.decide_after(job, notice, reason, NextStep::Finish(code), commands);
             self.cleanup(NextStep::Finish(code), None, After::Follow, now, commands);
         } else if let Some(backoff) = self.restarts.after_failure(

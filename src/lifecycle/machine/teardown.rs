@@ -9,7 +9,7 @@ use super::super::decision::DecisionCause;
 use super::super::restart::SPAWN_RETRY_DELAY;
 use super::super::status::{Health, TerminationReason};
 use super::super::stop::{self, PostStop};
-use super::super::{Command, Hook, Notice, Now};
+use super::super::{Command, ExitCause, Hook, Notice, Now};
 use super::cleanup::After;
 use super::exit::{JobExit, MIN_UPTIME, Requested};
 use super::{Lifecycle, NextStep, RunState, Running};
@@ -119,7 +119,7 @@ impl Lifecycle {
         self.record_exit(job, ended, end, reason, wanted, now);
         let settings = &self.policy.settings;
         let mut is_budget_exhausted = false;
-        let then = if self.is_terminating() || settings.on_exit == OnExit::Exit {
+        let then = if self.is_final(cause) {
             NextStep::Finish(code)
         } else if let Some(backoff) = self.restarts.after_failure(
             now.mono,
@@ -147,6 +147,13 @@ impl Lifecycle {
         if is_clean_exit && restarts_on_exit {
             self.suspect_daemon();
         }
+    }
+
+    /// Returns whether kubesup exits after this failure, regardless of the restart budget.
+    pub(super) fn is_final(&self, cause: ExitCause) -> bool {
+        self.is_terminating()
+            || self.policy.settings.on_exit == OnExit::Exit
+            || cause.needs_new_container
     }
 
     /// Fails any startup in progress after an unexpected exit, and records the next step as a new decision.

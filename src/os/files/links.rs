@@ -28,7 +28,8 @@ const DIRECTORY: OFlags = super::PATH_ONLY
 #[derive(Debug, thiserror::Error)]
 #[error("cannot link {}: {reason}", path.display())]
 pub struct LinkError {
-    path: PathBuf,
+    /// The path of the link.
+    pub path: PathBuf,
     reason: String,
 }
 
@@ -46,6 +47,8 @@ pub struct Links {
     on_conflict: OnConflict,
     /// The service directory.
     svc: PathBuf,
+    /// The links that kubesup has created before. Each line has the inode of the link's directory and the link's path.
+    record: String,
 }
 
 impl Links {
@@ -56,7 +59,14 @@ impl Links {
             on_conflict,
             // Link targets must not depend on kubesup's working directory.
             svc: std::path::absolute(svc).unwrap_or_else(|_| svc.to_owned()),
+            record: String::new(),
         }
+    }
+
+    /// Sets the [record](Links::record) of the links that this container or a previous one has created. A file at such a
+    /// path is not the image's, so it is always replaced. A directory from another image has a different inode.
+    pub fn set_record(&mut self, record: String) {
+        self.record = record;
     }
 
     /// Creates the missing links and returns their paths. If some links fail, still creates the others and returns all
@@ -95,24 +105,16 @@ impl Links {
         errors.collect()
     }
 
-    /// Returns the link record. Each line has the inode of the link's directory and the link's path.
+    /// Returns the record of the links in their current directories.
     pub fn record(&self) -> String {
         let lines = self.links.iter().filter_map(|link| self.line(&link.path));
         lines.collect()
     }
 
-    /// Returns whether the error occurred because the program replaced a link that a previous container recorded. A
-    /// directory from another image has a different inode and does not match.
-    pub fn is_replaced_by_program(&self, error: &LinkError, record: &str) -> bool {
-        let is_file = |directory: OwnedFd| {
-            let name = error.path.file_name()?;
-            let found = statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW).ok()?;
-            Some(!FileType::from_raw_mode(found.st_mode).is_dir())
-        };
-        let parent = error.path.parent().map(|parent| self.directory(parent));
-        let line = self.line(&error.path);
-        line.is_some_and(|line| record.split_inclusive('\n').any(|record| record == line))
-            && parent.and_then(Result::ok).and_then(is_file) == Some(true)
+    /// Returns whether a file at the path of a link must not be replaced.
+    fn keeps_file(&self, path: &Path) -> bool {
+        let is_recorded = |line: String| self.record.split_inclusive('\n').any(|it| it == line);
+        self.on_conflict == OnConflict::Keep && !self.line(path).is_some_and(is_recorded)
     }
 
     /// Returns the record line for a link.
@@ -146,7 +148,7 @@ impl Links {
                 let found = Path::new(OsStr::from_bytes(found.as_bytes()));
                 // A link into this service's directory, or that of a previous service, belongs to kubesup.
                 let managed = self.svc.parent().unwrap_or(&self.svc);
-                if !found.starts_with(managed) && self.on_conflict == OnConflict::Keep {
+                if !found.starts_with(managed) && self.keeps_file(&link.path) {
                     return Err(format!(
                         "a link to {} already exists; {REMOVE}",
                         found.display()
@@ -159,7 +161,7 @@ impl Links {
                         .to_owned(),
                 );
             }
-            Ok(_) if self.on_conflict == OnConflict::Keep => {
+            Ok(_) if self.keeps_file(&link.path) => {
                 return Err(format!("a file already exists; {REMOVE}"));
             }
             Ok(_) => {}
@@ -342,24 +344,25 @@ mod tests {
             let links = Link::parse(&text).expect("a link");
             Links::new(links, OnConflict::Keep, &fixture.path("root/svc/demo"))
         };
-        let failure = |path: &str| {
-            let mut errors = links(path).create().expect_err("a file");
-            errors.remove(0)
-        };
-        let managed = links("etc/app.conf");
+        let mut managed = links("etc/app.conf");
         managed.create().expect("a link");
         let record = managed.record();
         fs::remove_file(fixture.path("etc/app.conf")).expect("a link");
         fs::write(fixture.path("etc/app.conf"), "the program's").expect("a file");
+        managed.create().expect_err("the file's origin is unknown");
+        managed.set_record(record.clone());
+        managed.create().expect("a link");
+        assert_eq!(fixture.read("etc/app.conf"), "1");
+
         fs::write(fixture.path("etc/other"), "").expect("a file");
-        assert!(managed.is_replaced_by_program(&failure("etc/app.conf"), &record));
-        assert!(!managed.is_replaced_by_program(&failure("etc/app.conf"), ""));
-        assert!(!managed.is_replaced_by_program(&failure("etc/other"), &record));
+        let mut other = links("etc/other");
+        other.set_record(record);
+        other.create().expect_err("the path is not in the record");
         // A container with another image has a different directory at the same path.
         fs::rename(fixture.path("etc"), fixture.path("previous")).expect("a directory");
         fs::create_dir(fixture.path("etc")).expect("a directory");
         fs::write(fixture.path("etc/app.conf"), "the image's").expect("a file");
-        assert!(!managed.is_replaced_by_program(&failure("etc/app.conf"), &record));
+        managed.create().expect_err("the file is the image's");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! The program controls the number of processes, so a scan of `/proc` and the signaling both run in slices that do not
 //! block the supervisor thread. The next scan finds processes that fork or are reparented during a scan. `SIGKILL` is
 //! repeated until a scan finds no new process. Cleanup is complete if the kernel reports no children, or if two
-//! consecutive scans are empty.
+//! consecutive scans are empty and no orphan has exited during them.
 
 mod handler;
 mod scan;
@@ -77,6 +77,8 @@ pub struct ProcessCleanup {
     began: Instant,
     passes: u32,
     empty: u32,
+    /// The number of reaped orphans before the first of the empty scans.
+    orphans: u64,
     new: usize,
     denied: usize,
     /// Whether the warning about an unreadable `/proc` was logged.
@@ -123,6 +125,7 @@ impl ProcessCleanup {
             began: Instant::now(),
             passes: 0,
             empty: 0,
+            orphans: 0,
             new: 0,
             denied: 0,
             has_warned: false,
@@ -151,12 +154,16 @@ impl ProcessCleanup {
         (self.spec.excluded, self.spec.killed) = (excluded, killed);
     }
 
-    /// Runs a slice of work. `background` contains the process groups of exited hooks.
-    pub(super) fn advance(&mut self, background: &BTreeSet<i32>) -> CleanupStep {
+    /// Runs a slice of work. `background` contains the process groups of exited hooks, and `orphans` is the
+    /// number of reaped orphans.
+    pub(super) fn advance(&mut self, background: &BTreeSet<i32>, orphans: u64) -> CleanupStep {
         let mut units = SLICE_SIZE;
         loop {
             match &mut self.work {
                 Work::Idle => {
+                    if self.empty == 0 {
+                        self.orphans = orphans;
+                    }
                     self.began = Instant::now();
                     self.passes = self.passes.saturating_add(1);
                     (self.new, self.denied) = (0, 0);
@@ -221,6 +228,17 @@ impl ProcessCleanup {
                 return CleanupStep::InProgress;
             }
         }
+    }
+
+    /// Returns the result of the empty scans, once all exited orphans are reaped.
+    ///
+    /// A process that keeps forking and exiting can be missing from every scan, but it leaves exited orphans behind.
+    pub(super) fn confirm(&mut self, orphans: u64) -> CleanupStep {
+        if orphans == self.orphans {
+            return CleanupStep::Done;
+        }
+        self.empty = 0;
+        CleanupStep::Remaining(RemainingProcesses::default(), self.next())
     }
 
     /// Handles a failed scan, which does not even list kubesup. Processes may remain, so the scan repeats until the
@@ -327,7 +345,7 @@ mod tests {
         for _ in 0..2 * CONFIRMATIONS {
             let error = io::Error::from(Errno::MFILE);
             cleanup.work = Work::Reading(Scan::of(Err(error)));
-            let step = cleanup.advance(&BTreeSet::new());
+            let step = cleanup.advance(&BTreeSet::new(), 0);
             assert!(
                 matches!(&step, CleanupStep::Remaining(remaining, _) if remaining.processes == 0),
                 "{step:?}"

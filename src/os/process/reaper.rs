@@ -109,12 +109,14 @@ impl Processes {
         if matches!(waitid(WaitId::All, PEEK), Err(Errno::CHILD)) {
             return CleanupStep::Done;
         }
-        let step = cleanup.advance(&self.background());
-        if step == CleanupStep::Done && self.reap() == Reaped::Some {
+        // An orphan that exited before a scan must not count against that scan.
+        self.reap();
+        match cleanup.advance(&self.background(), self.orphans_reaped()) {
             // Reap any zombies since the last `SIGCHLD` first, because kubesup may exit next.
-            return CleanupStep::InProgress;
+            CleanupStep::Done if self.reap() == Reaped::Some => CleanupStep::InProgress,
+            CleanupStep::Done => cleanup.confirm(self.orphans_reaped()),
+            step => step,
         }
-        step
     }
 
     pub(super) fn background(&self) -> BTreeSet<i32> {

@@ -1,9 +1,10 @@
-//! Creates the symlinks to the service's files. The first start requires all links. Later starts recreate missing links
-//! but tolerate errors.
+//! Creates the symlinks to the service's files, and restores them before each start, reload and check in place.
+//!
+//! A program that starts as root must not read a file that one of its workers has put in place of a link.
 
 use std::path::Path;
 
-use kubesup_os::files::{Links, ServiceFiles};
+use kubesup_os::files::Links;
 use kubesup_service::DiskError;
 use kubesup_settings::Settings;
 use tracing::{info, warn};
@@ -31,43 +32,26 @@ impl Disk {
         if self.is_linked {
             return Ok(());
         }
-        let Some(links) = &self.links else {
+        let (Some(links), Some(files)) = (&mut self.links, &self.files) else {
             return Ok(());
         };
-        let recorded = self
-            .files
-            .as_ref()
-            .map(ServiceFiles::recorded_links)
-            .unwrap_or_default();
-        match links.create() {
-            Ok(created) => {
-                for path in created {
-                    info!(path = %path.display(), "linked");
-                }
-            }
-            Err(errors) => {
-                let (replaced, errors): (Vec<_>, Vec<_>) = errors
-                    .into_iter()
-                    .partition(|error| links.is_replaced_by_program(error, &recorded));
-                if !errors.is_empty() {
-                    return Err(errors
-                        .iter()
-                        .map(|error| DiskError::Link(error.to_string()))
-                        .collect());
-                }
-                for error in replaced {
-                    warn!(%error, "the link was replaced while a previous container ran, keeping the program's file");
-                }
-            }
+        let recorded = files.recorded_links();
+        links.set_record(recorded.clone());
+        let created = links.create().map_err(|errors| {
+            let errors = errors.iter().map(|it| DiskError::Link(it.to_string()));
+            errors.collect::<Vec<_>>()
+        })?;
+        for path in created {
+            info!(path = %path.display(), "linked");
         }
         self.is_linked = true;
-        let links = links.record();
-        if links != recorded
-            && let Some(files) = &self.files
-            && let Err(error) = files.record_links(&links)
+        let record = links.record();
+        if record != recorded
+            && let Err(error) = files.record_links(&record)
         {
             warn!(%error, "cannot record the links; if the program replaces a link with a file, the next container will not start");
         }
+        links.set_record(record);
         Ok(())
     }
 
@@ -84,24 +68,25 @@ impl Disk {
         }
     }
 
-    /// Recreates removed links. Errors are only logged, because they must not prevent a restart.
-    pub(super) fn restore_links(&self) {
-        if !self.is_linked {
-            return;
-        }
-        let Some(links) = &self.links else {
-            return;
+    /// Recreates the links that another process has changed or removed. On failure, returns the first error.
+    pub(crate) fn restore_links(&self) -> Result<(), DiskError> {
+        let (Some(links), true) = (&self.links, self.is_linked) else {
+            return Ok(());
         };
         match links.create() {
             Ok(created) => {
                 for path in created {
                     info!(path = %path.display(), "restored link that was changed or removed externally");
                 }
+                Ok(())
             }
             Err(errors) => {
-                for error in errors {
-                    warn!(%error, "cannot restore link, starting the program anyway");
+                // The cause can quote a path that the other process chose, so only the log has it.
+                for error in &errors {
+                    warn!(%error, "cannot restore link");
                 }
+                let path = errors.into_iter().next().map(|error| error.path);
+                Err(DiskError::LostLink(path.unwrap_or_default()))
             }
         }
     }

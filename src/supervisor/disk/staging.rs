@@ -15,6 +15,7 @@ impl Disk {
     /// Stages a revision for its `check` hook. On failure, returns all errors.
     pub(crate) fn stage(&mut self, write: &Write) -> Result<(), Vec<DiskError>> {
         self.prepare(write)?;
+        self.restore_links().map_err(|error| vec![error])?;
         if write.settings.check.is_some() {
             return self.stage_in_place(write).inspect_err(|_| self.unstage());
         }

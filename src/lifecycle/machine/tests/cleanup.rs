@@ -138,19 +138,18 @@ fn crash_cleanup_uses_stop_signal_and_5s_grace() {
 }
 
 #[test]
-fn unkillable_processes_delay_restart_by_10s() {
+fn unkillable_processes_end_container_after_10s() {
     let mut life = with_remaining(policy());
     life.delivered(&[RUN]);
     life.ended(Hook::Run, 1);
     assert_eq!(life.next(), ["kill rest"]);
-    assert_eq!(life.next(), [""; 0]);
+    assert_eq!(life.next(), ["finish 126"]);
     assert_eq!(life.now, 15 * S);
     assert!(
         life.notified.contains(&Notice::RemainingUnkillable),
         "{:?}",
         life.notified
     );
-    assert_eq!(life.next(), ["start run"]);
 }
 
 #[test]

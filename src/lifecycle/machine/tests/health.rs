@@ -175,6 +175,7 @@ fn health_message_includes_first_line_and_exit() {
             kills: 1,
             limit: Some(64 << 20),
         }),
+        needs_new_container: false,
     };
     let life = health_message(
         Policy {

@@ -190,14 +190,18 @@ fn parse(stat: &[u8]) -> Option<Process> {
     let (_, rest) = text.rsplit_once(')')?;
     let mut fields = rest.split_whitespace();
     let state = fields.next()?;
+    let (parent, group) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    // The group is field 5, the flags are field 9, the number of threads is field 20, and the start time is field 22.
+    let flags: u32 = fields.nth(3)?.parse().ok()?;
+    let threads: u32 = fields.nth(10)?.parse().ok()?;
     Some(Process {
         pid,
-        parent: fields.next()?.parse().ok()?,
-        group: fields.next()?.parse().ok()?,
-        // The group is field 5, the flags are field 9, and the start time is field 22.
-        is_fork: fields.nth(3)?.parse::<u32>().ok()? & FORKED_WITHOUT_EXEC != 0,
-        started: fields.nth(12)?.parse().ok()?,
-        alive: !matches!(state, "Z" | "X" | "x"),
+        parent,
+        group,
+        is_fork: flags & FORKED_WITHOUT_EXEC != 0,
+        started: fields.nth(1)?.parse().ok()?,
+        // The state is that of the main thread, which can exit before the others.
+        alive: !matches!(state, "Z" | "X" | "x") || threads > 1,
     })
 }
 
