@@ -147,7 +147,8 @@ pub use state::{
     RolloutPhase, RolloutState, Row, Slot, StableTemplate, Stage, StateError,
 };
 pub use summary::{
-    MAX_MEMBERS, MAX_SMALL_GROUP, MemberSummary, Peer, Problem, Summary, Verdict, Wait,
+    MAX_MEMBERS, MAX_SMALL_GROUP, MemberSummary, Peer, Problem, RECOVERY_STEPS, Summary, Verdict,
+    Wait,
 };
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 

@@ -162,6 +162,10 @@ pub struct Row {
     pub role: Option<Role>,
     /// Whether the member returns to `revision` if an edit fails.
     pub is_fallback: bool,
+    /// Whether `revision` is the failed target, although the member has observed it as stable. No member fails a stable
+    /// revision, so another writer may have forged the failure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disputes_failure: bool,
     /// Whether an exit of the container fails `revision`, because the program worked before it received the revision.
     pub exit_fails: bool,
     /// The Pod's template, or else the workload's template at the time that the Pod first read it.
@@ -463,6 +467,12 @@ impl Group {
             Stage::Failed(failure) => Some(failure),
             _ => None,
         }
+    }
+
+    /// Returns whether a member has observed the failed target as stable.
+    pub fn is_failure_disputed(&self) -> bool {
+        let disputes = |row: &Row| row.disputes_failure && row.revision == self.target;
+        self.failure().is_some() && self.rows.values().any(disputes)
     }
 
     /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after

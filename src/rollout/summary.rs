@@ -18,6 +18,10 @@ pub const MAX_MEMBERS: usize = 200;
 /// In a larger group, a member can read the state instead, with up to two seconds between reads.
 pub const MAX_SMALL_GROUP: usize = 50;
 
+/// The location of the steps that remove a forged rollout state.
+pub const RECOVERY_STEPS: &str =
+    "SECURITY.md#recover-from-a-forged-rollout-state in kubesup's repository";
+
 /// A Pod in the EndpointSlices of the peer Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
@@ -266,6 +270,11 @@ pub enum Problem {
         "cannot use the stored copy of stable revision {0}: {1}; new Pods start with the latest revision until a rollout stores a new copy"
     )]
     StoredCopy(ConfigMapRevisionId, StoredCopyError),
+    /// See [`Group::is_failure_disputed`].
+    #[error(
+        "revision {0} was stable, but the rollout state reports it as failed; the state may be forged, so replace no Pod before you have read {RECOVERY_STEPS}"
+    )]
+    DisputedFailure(ConfigMapRevisionId),
     /// The state describes these ConfigMaps, and this member's annotations name others.
     #[error(
         "cannot join the rollout: the other members use different ConfigMaps ({}); this Pod joins when they are replaced",
@@ -558,6 +567,9 @@ pub(crate) fn problems(group: Option<&Group>, desired: usize) -> Vec<Problem> {
         && low != high
     {
         problems.push(Problem::Settings(low, high));
+    }
+    if group.is_failure_disputed() {
+        problems.push(Problem::DisputedFailure(group.target));
     }
     if group.stored_size.is_none() {
         problems.push(Problem::StoredCopy(group.stable, StoredCopyError::TooLarge));

@@ -87,6 +87,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
             role: None,
             template_hash: None,
             is_fallback: *greeting == stable,
+            disputes_failure: false,
             exit_fails: false,
             is_unchanged: false,
             check: kubesup_rollout::CheckResult::Passed,

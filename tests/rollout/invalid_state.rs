@@ -200,6 +200,20 @@ fn forged_stable_revision_reaches_only_new_pods_which_report_it() {
     group.settle("Complete", "old");
     let forged = group.forge("forged");
     group.expect_status("a forged failure");
+    let warning =
+        format!("revision {stable} was stable, but the rollout state reports it as failed");
+    group.expect_status(&warning);
+    group.expect_error(0, &warning);
+    let outcome = group.command(&["status", "--wait"]);
+    assert_outcome(
+        &outcome,
+        1,
+        "SECURITY.md#recover-from-a-forged-rollout-state",
+    );
+    assert!(
+        !outcome.log.contains("The edit") && !outcome.log.contains("revert"),
+        "{outcome:?}"
+    );
     group.expect_start(2, "forged");
     let event = format!(
         "demo-2 RolloutStoredCopy: loading the stored copy of stable revision {forged}, because the latest revision has failed or is not stable yet"

@@ -67,6 +67,7 @@ mod tests {
             load: Load::Loaded,
             role: None,
             is_fallback: true,
+            disputes_failure: false,
             exit_fails: false,
             is_unchanged: false,
             check: kubesup_rollout::CheckResult::Passed,

@@ -231,7 +231,8 @@ function failedChange({configuration: {rejections, failures = [], generation}, r
       : !revisions.failed && !revisions.rejected ? 'The files cannot be updated'
       : isRejected ? 'The edit was rejected' : 'The edit failed and was rolled back',
     errors: [...new Set(errors)], output: visible,
-    logs: needsLog && self && `kubectl logs -n ${namespace} ${canary ?? name}`,
+    // Any member can write the canary's name to the rollout state.
+    logs: needsLog && self && /^[a-z0-9][a-z0-9.-]*$/.test(canary ?? name) && `kubectl logs -n ${namespace} ${canary ?? name}`,
     objects: [...new Set(edited.map(item => item.object))],
     members: canary && !rollout.omitted_members ? rollout.members : null, stableId: rollout?.stable,
   };

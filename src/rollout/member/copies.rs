@@ -35,6 +35,11 @@ impl Copies {
         }
     }
 
+    /// Returns whether the revision is the last that this container has observed as stable.
+    pub fn is_stable(&self, revision: ConfigMapRevisionId) -> bool {
+        matches!(&self.own, OwnCopy::Stable(own) if own.id() == revision)
+    }
+
     pub fn own(&self) -> Option<&ConfigMapRevision> {
         match &self.own {
             OwnCopy::Missing { .. } => None,

@@ -324,6 +324,9 @@ impl Member {
             load: self.load(outcome, old),
             role: self.role(revision, now),
             is_fallback,
+            disputes_failure: group.failure().is_some()
+                && revision == group.target
+                && self.copies.is_stable(revision),
             exit_fails: !is_fallback && is_witness && !awaits_start && !self.may_be_crash_looping(),
             template: self.template,
             template_hash: self.config.template_hash,

@@ -23,6 +23,7 @@ pub(super) fn group() -> Group {
         role: None,
         template_hash: None,
         is_fallback: revision == stable,
+        disputes_failure: false,
         exit_fails: revision == target,
         is_unchanged: false,
         check: crate::CheckResult::Passed,

@@ -45,6 +45,7 @@ fn row(line: usize) -> Row {
             .get(line)
             .copied(),
         is_fallback: line == 2,
+        disputes_failure: false,
         exit_fails: line == 3,
         template: Some(TemplateId::of("template")),
         template_hash: Some(TemplateHash::of("label")),

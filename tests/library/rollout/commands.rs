@@ -154,6 +154,27 @@ fn wait_prints_each_step_and_survives_outage() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn forged_names_do_not_reach_suggested_commands() {
+    let group = Group::new();
+    group.edit("new");
+    for name in ["a; touch b", "$(id)", "--server=elsewhere"] {
+        let mut record = failed();
+        if let Stage::Failed(failure) = &mut record.stage {
+            failure.pod = name.to_owned();
+        }
+        let workload = json!({"kind": "Deployment", "name": name});
+        record.workload = serde_json::from_value(workload).expect("a reference");
+        group.store(record);
+        let outcome = group.run_as(User::Admin, &["rollout", "status", "--service", "demo"]);
+        let mut commands = outcome.stdout.lines().filter(|it| it.contains("run kube"));
+        assert!(commands.all(|it| !it.contains(name)), "{outcome:?}");
+        // No Pod confirms the failure.
+        assert_outcome(&outcome, 1, "If you did not make this edit");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn wait_fails_only_for_live_revision_or_timeout() {
     let group = Group::new();
     group.edit("new");

@@ -1,7 +1,8 @@
 //! Describes a failed change: the program's own error, the outcome, and what the Pods run now.
 
 use kubesup_cluster::workload;
-use kubesup_rollout::{Cause, Event, Group, Load, Row, Verdict};
+use kubesup_rollout::{Cause, Event, Group, Load, RECOVERY_STEPS, Row, Verdict};
+use kubesup_settings::names::is_name;
 use kubesup_settings::{ObjectKind, printable};
 
 use super::changed_keys::ChangedKeys;
@@ -147,6 +148,15 @@ fn release_advice(report: &Report) -> Vec<String> {
 fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let group = report.summary.group.as_ref()?;
     let failure = group.failure()?;
+    if group.is_failure_disputed() {
+        return Some(vec![
+            format!("Revision {} was stable, but the rollout state reports it as failed.", group.target),
+            format!("Reported cause: {}.", failure.reason.trim_end_matches('.')),
+            "A holder of the Pods' token may have forged the state, and can then choose the configuration of new Pods."
+                .to_owned(),
+            format!("Replace no Pod before you have read {RECOVERY_STEPS}."),
+        ]);
+    }
     let pod = &failure.pod;
     let members = &report.summary.members;
     let rows = || members.iter().filter_map(|member| member.row);
@@ -202,10 +212,18 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     }
     let read = report.owner.object().map(|it| &it.workload.reference);
     let workload = match read.or(group.workload.as_ref()) {
-        Some(reference) => format!(" {}", workload::argument(reference)),
-        None => String::new(),
+        // Any member can write a name to the state, so a command must not contain arbitrary text.
+        Some(reference) if is_name(&reference.name) => {
+            format!(" {}", workload::argument(reference))
+        }
+        _ => String::new(),
     };
     lines.push("Fix or revert the ConfigMap.".to_owned());
+    // Once the Pods are replaced, no member can dispute a forged failure.
+    if report.details.program_error.is_empty() {
+        lines.push("If you did not make this edit, the rollout state may be forged.".to_owned());
+        lines.push(format!("In that case, follow {RECOVERY_STEPS}."));
+    }
     if failure.cause == Cause::Reload && !has_other_suspect {
         lines.push("If the edit is correct, it needs a restart.".to_owned());
         lines.push(format!(
@@ -245,7 +263,8 @@ fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<
     let mut lines = quote(pod, &details);
     lines.push(format!("{outcome}."));
     lines.push(format!("Cause: {}.", reason.trim_end_matches('.')));
-    if error.is_empty() {
+    // The name can come from the rollout state.
+    if error.is_empty() && is_name(pod) {
         lines.push(format!("For details, run kubectl logs {pod}."));
     }
     lines
