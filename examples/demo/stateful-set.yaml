@@ -22,6 +22,7 @@ spec:
     spec:
       serviceAccountName: demo
       enableServiceLinks: false
+      securityContext: {runAsNonRoot: true}
       containers:
         - name: demo
           image: kubesup-demo

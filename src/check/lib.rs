@@ -26,6 +26,7 @@ pub mod shell;
 mod startup;
 mod subject;
 mod target;
+mod token;
 mod unlisted;
 mod volumes;
 mod workload_role;
@@ -54,6 +55,7 @@ pub fn check(target: &Target<'_>) -> Vec<Finding> {
     findings.extend(selector::findings(target));
     findings.extend(files::findings(target));
     findings.extend(volumes::findings(target));
+    findings.extend(token::findings(target));
     findings.extend(container::findings(target));
     findings.extend(host_network::findings(target));
     findings.extend(deadlock::findings(target));

@@ -1,9 +1,9 @@
-//! Finds volume mounts that silently disable a feature: the reload of a file, the cache or the API server's token.
+//! Finds volume mounts that silently disable a feature: the reload of a file, or the cache.
 //! Also finds a missing kubesup executable.
 
 use std::path::Path;
 
-use k8s_openapi::api::core::v1::{ServiceAccount, Volume};
+use k8s_openapi::api::core::v1::Volume;
 use kubesup_settings::{Key, ObjectKind, RolloutMode};
 
 use crate::entrypoint::Entrypoint;
@@ -13,14 +13,10 @@ use crate::rule::Rule;
 use crate::subject::{Subject, installs_kubesup};
 use crate::target::Target;
 
-/// The standard mount path of the service account token.
-const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = also_mounted(target);
     findings.extend(cache(target));
     findings.extend(not_installed(target.subject));
-    findings.extend(missing_token(target.subject, &target.objects.accounts));
     findings
 }
 
@@ -186,54 +182,4 @@ fn mount_path<'a>(subject: &'a Subject, kind: ObjectKind, name: &str) -> Option<
         .filter(has_object)
         .find_map(|volume| mounts.iter().find(|mount| mount.name == volume.name))?;
     Some(&mount.mount_path)
-}
-
-/// Checks that the container has a service account token, either automounted or from an explicit volume.
-fn missing_token(subject: &Subject, accounts: &[ServiceAccount]) -> Option<Finding> {
-    let spec = subject.pod.spec.as_ref()?;
-    let account = subject.service_account();
-    let (by, suggestion) = match spec.automount_service_account_token {
-        Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
-        None if account_automount(accounts, &account) == Some(false) => (
-            "the ServiceAccount",
-            "  automountServiceAccountToken: true   # the Pod's value overrides the ServiceAccount's",
-        ),
-        Some(true) | None => return None,
-    };
-    let container = subject.manifest()?;
-    let mut mounts = container.volume_mounts.iter().flatten();
-    if mounts.any(|mount| {
-        mount.mount_path.trim_end_matches('/') == TOKEN_PATH && {
-            let mut volumes = spec.volumes.iter().flatten();
-            volumes.any(|volume| volume.name == mount.name && has_token(volume))
-        }
-    }) {
-        return None;
-    }
-    let text = format!(
-        "automountServiceAccountToken of {by} is false, and no token volume is mounted at {TOKEN_PATH}: kubesup \
-         cannot call the API server"
-    );
-    Some(
-        Finding::new(Rule::NoToken, text)
-            .with_key("automountServiceAccountToken")
-            .with_suggestion(&["spec:", suggestion]),
-    )
-}
-
-fn has_token(volume: &Volume) -> bool {
-    let projected = volume.projected.as_ref();
-    let mut sources = projected
-        .and_then(|all| all.sources.as_ref())
-        .into_iter()
-        .flatten();
-    // A legacy Secret can also hold a token.
-    sources.any(|source| source.service_account_token.is_some()) || volume.secret.is_some()
-}
-
-fn account_automount(accounts: &[ServiceAccount], name: &str) -> Option<bool> {
-    let account = accounts
-        .iter()
-        .find(|account| account.metadata.name.as_deref() == Some(name))?;
-    account.automount_service_account_token
 }

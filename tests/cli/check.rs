@@ -12,6 +12,9 @@ use serde_json::Value;
 use crate::support::kubesup::{Outcome, command};
 use crate::support::package::TestDir;
 
+/// The security context of the Pod in [`GOOD`].
+const NON_ROOT: &str = "securityContext: {runAsNonRoot: true}";
+
 const GOOD: &str = "apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: demo}
@@ -24,6 +27,7 @@ spec:
       annotations: {kubesup.dev/config: demo-config}
     spec:
       serviceAccountName: demo
+      securityContext: {runAsNonRoot: true}
       containers:
         - name: demo
           image: demo

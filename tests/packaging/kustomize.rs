@@ -370,6 +370,30 @@ fn restricted_chart_mounts_root_once_without_init_container() {
 
 #[test]
 #[ignore = "needs helm: run make test"]
+fn unrestricted_chart_hides_token_from_workers() {
+    for (workload, group) in [
+        (json!({}), json!(9631)),
+        (
+            json!({"pod": {"securityContext": {"fsGroup": 0}}}),
+            json!(0),
+        ),
+        (
+            json!({"container": {"securityContext": {"runAsUser": 1}}}),
+            Value::Null,
+        ),
+    ] {
+        let values = json!({"components": {"restricted": false}, "workload": workload});
+        let objects = render_minimal_chart(&values);
+        let pod = &find_object(&objects, "StatefulSet", "shop-main")["spec"]["template"]["spec"];
+        assert_eq!(pod["securityContext"]["fsGroup"], group, "{workload}");
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string();
+        let checked = command_with_stdin(&["check", "-f", "-"], &[], &list);
+        assert!(!checked.stdout.contains("readable-token"), "{checked:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
 fn chart_roles_grant_listed_secrets_and_binds() {
     let objects = render_chart(&["--set=secrets={tls}", "--set=binds={db,cache}"])
         .expect("the chart renders");

@@ -6,6 +6,8 @@
 #   resources: [<base>, <your workload>]
 #   components: [<this directory>]
 #
+# If the container starts as root, only root must be able to read the token. `kubesup check` prints the volume for that.
+#
 # The overlay must contain exactly one Deployment, StatefulSet or DaemonSet. Put other workloads in another overlay.
 # A Deployment or DaemonSet must name its peer Service in the kubesup.dev/service annotation.
 # The ConfigMap must be named kubesup.<peer Service>.<group>.rollout. If your overlay has a namePrefix, set the name

@@ -30,6 +30,13 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* The image may start as root, and its workers must not get the token, with which they could forge the rollout state.
+       Only this group can read the token, and a worker leaves the group when it drops privileges. */}}
+{{- $context := default dict $pod.securityContext }}
+{{- $own := mergeOverwrite (deepCopy $context) (deepCopy (default dict $container.securityContext)) }}
+{{- if and .Values.components.rollout (not .Values.components.restricted) (not (or $own.runAsNonRoot $own.runAsUser (hasKey $context "fsGroup"))) }}
+{{- $_ := set $pod "securityContext" (set $context "fsGroup" 9631) }}
+{{- end }}
 {{- /* With a read-only root filesystem, kubesup needs a volume for its files. */}}
 {{- $needsVolume := .Values.components.restricted }}
 {{- range $container.volumeMounts }}

@@ -38,6 +38,7 @@ spec:
         # more annotations
     spec:
       serviceAccountName: web
+      securityContext: {runAsNonRoot: true}
       terminationGracePeriodSeconds: 5
       initContainers:
         - name: kubesup

@@ -1,6 +1,6 @@
 //! Tests the findings of `kubesup check` for a silent loss of protection, and for deadlocks.
 
-use super::{GOOD, annotated, assert_findings, check, findings, valid_with, with_field};
+use super::{GOOD, NON_ROOT, annotated, assert_findings, check, findings, valid_with, with_field};
 use crate::support::kubesup::command;
 use crate::support::repository;
 
@@ -303,6 +303,56 @@ fn token_can_come_from_pod_or_volume() {
     let volume = "volumeMounts: [{name: v, mountPath: /var/run/secrets/kubernetes.io/serviceaccount}]\n      \
                   volumes: [{name: v, projected: {sources: [{serviceAccountToken: {path: token}}]}}]";
     assert_findings(&with_field(&disabled, volume), &[]);
+}
+
+/// Returns a canary whose Pod has these fields instead of a security context.
+fn canary_pod(pod: &str) -> String {
+    let annotations = "kubesup.dev/rollout: canary, kubesup.dev/health-check: 'tcp://:80'";
+    workload(3, annotations).replace(NON_ROOT, pod) + STATE
+}
+
+#[test]
+fn root_canary_must_hide_token_from_workers() {
+    let exposed = [("readable-token", "containers[demo].volumeMounts")];
+    let other = "initContainers: [{name: other, image: other}]";
+    let as_root = |manifests: &str| with_field(manifests, "securityContext: {runAsUser: 0}");
+    assert_findings(&canary_pod(""), &exposed);
+    assert_findings(&as_root(&canary_pod(other)), &exposed);
+    // The kubelet restricts the token if the Pod has a group, or if all containers have the same user.
+    assert_findings(&canary_pod("securityContext: {fsGroup: 9631}"), &[]);
+    assert_findings(&as_root(&canary_pod("")), &[]);
+    for context in [
+        "runAsUser: 1",
+        "runAsNonRoot: true",
+        "capabilities: {drop: [ALL]}",
+    ] {
+        let field = format!("securityContext: {{{context}}}");
+        assert_findings(&with_field(&canary_pod(other), &field), &[]);
+    }
+    let switches = "securityContext: {capabilities: {drop: [ALL], add: [SETUID]}}";
+    assert_findings(&with_field(&canary_pod(""), switches), &exposed);
+    let parallel = workload(3, "kubesup.dev/rollout: parallel");
+    assert_findings(&parallel.replace(NON_ROOT, ""), &[]);
+}
+
+#[test]
+fn suggested_token_volume_suits_only_root() {
+    let exposed = canary_pod("");
+    let outcome = check(&exposed, &[]);
+    let suggested = |field: &str| {
+        let start = outcome.stdout.find(field).expect("a suggestion");
+        outcome.stdout[start..].lines().next().expect("a line")
+    };
+    let (mounts, volumes) = (suggested("volumeMounts: ["), suggested("volumes: ["));
+    let fixed = |pod: &str| with_field(&canary_pod(&format!("{pod}\n      {volumes}")), mounts);
+    assert_findings(&fixed(""), &[]);
+    let key = "containers[demo].volumeMounts";
+    assert_findings(
+        &fixed("").replace("0400", "0444"),
+        &[("readable-token", key)],
+    );
+    assert_findings(&fixed(NON_ROOT), &[("no-token", key)]);
+    assert_findings(&fixed("securityContext: {runAsUser: 1}"), &[]);
 }
 
 #[test]

@@ -131,9 +131,15 @@ fn user_determines_security_context_and_token() {
         assert_eq!(pod["runAsUser"].is_null(), flag.is_empty(), "{user} {flag}");
         assert_eq!(pod["runAsNonRoot"] == true, is_restricted, "{user} {flag}");
         assert_eq!(
-            container["capabilities"].is_object(),
+            container["capabilities"]["drop"][0] == "ALL",
             is_restricted,
             "{user} {flag}"
+        );
+        let printed = &project.output;
+        assert_eq!(printed.contains("The program starts as root"), is_root);
+        assert_eq!(
+            printed.contains("The program can read the Pods' token"),
+            !is_root
         );
         assert_eq!(pod["seccompProfile"]["type"], "RuntimeDefault");
         assert_eq!(container["allowPrivilegeEscalation"], false);

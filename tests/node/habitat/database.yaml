@@ -50,5 +50,17 @@ spec:
           command: [/kubesup/kubesup, run, acme/database, --topology, leader, --cache, /kubesup/cache]
           readinessProbe: {httpGet: {path: /readyz, port: 9631}, periodSeconds: 1}
           livenessProbe: {httpGet: {path: /livez, port: 9631}}
-          volumeMounts: [{name: kubesup, mountPath: /kubesup}, {name: data, mountPath: /hab/svc/database/data}]
-      volumes: [{name: kubesup, emptyDir: {medium: Memory}}, {name: data, emptyDir: {}}]
+          volumeMounts:
+            - {name: kubesup, mountPath: /kubesup}
+            - {name: data, mountPath: /hab/svc/database/data}
+            - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+      volumes:
+        - {name: kubesup, emptyDir: {medium: Memory}}
+        - {name: data, emptyDir: {}}
+        - name: token   # only root can read it, so the program cannot forge the configuration of new Pods
+          projected:
+            defaultMode: 0400
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3607}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 0444}]}
+              - downwardAPI: {items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace}}]}

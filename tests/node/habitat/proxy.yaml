@@ -42,8 +42,18 @@ spec:
           command: [/kubesup/kubesup, run, acme/proxy, --bind, 'backend:web', --cache, /kubesup/cache]
           readinessProbe: {httpGet: {path: /readyz, port: 9631}, periodSeconds: 1}
           livenessProbe: {httpGet: {path: /livez, port: 9631}}
-          volumeMounts: [{name: kubesup, mountPath: /kubesup}]
-      volumes: [{name: kubesup, emptyDir: {medium: Memory}}]
+          volumeMounts:
+            - {name: kubesup, mountPath: /kubesup}
+            - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+      volumes:
+        - {name: kubesup, emptyDir: {medium: Memory}}
+        - name: token   # only root can read it, so the program cannot forge the configuration of new Pods
+          projected:
+            defaultMode: 0400
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3607}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 0444}]}
+              - downwardAPI: {items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace}}]}
 ---
 apiVersion: v1
 kind: Service

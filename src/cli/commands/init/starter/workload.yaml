@@ -183,6 +183,10 @@ spec:
             # Some images give their program this file capability, and it cannot start without it.
             capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}
 {{/if}}
+{{#if (eq user "named")}}
+            # Only root could use this capability. Without it, no worker with fewer privileges can get the token.
+            capabilities: {drop: [SETUID]}
+{{/if}}
           volumeMounts:
             - {name: kubesup, mountPath: /kubesup}
 {{#if (eq user "root")}}

@@ -1,0 +1,151 @@
+//! Checks which users can read the service account token.
+
+use k8s_openapi::api::core::v1::{Container, PodSpec, ServiceAccount, Volume};
+use kubesup_settings::RolloutMode;
+
+use crate::finding::Finding;
+use crate::rule::Rule;
+use crate::subject::Subject;
+use crate::target::Target;
+
+/// The standard mount path of the service account token.
+const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+/// The mode of the token that Kubernetes mounts, and of a volume's files without `defaultMode`.
+const DEFAULT_MODE: i32 = 0o644;
+const READABLE_BY_OTHERS: i32 = 0o004;
+
+/// The volume of `kubesup init`, on one line.
+const ROOT_ONLY_VOLUME: &str = "volumes: [{name: token, projected: {defaultMode: 0400, sources: [\
+    {serviceAccountToken: {path: token, expirationSeconds: 3607}}, \
+    {configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 0444}]}}, \
+    {downwardAPI: {items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace}}]}}]}}]";
+
+pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
+    let subject = target.subject;
+    let (spec, container) = (subject.pod.spec.as_ref()?, subject.manifest()?);
+    let mode = mounted_mode(spec, container);
+    if mode.is_none()
+        && let Some(finding) = not_mounted(subject, spec, &target.objects.accounts)
+    {
+        return Some(finding);
+    }
+    if is_restricted_by_kubelet(spec) {
+        return None;
+    }
+    let is_public = mode.unwrap_or(DEFAULT_MODE) & READABLE_BY_OTHERS != 0;
+    let is_canary = target.settings.rollout == RolloutMode::Canary;
+    let finding = match (is_public, may_be_root(spec, container)) {
+        (true, true) if is_canary && may_switch_users(container) => exposed(),
+        (false, false) => unreadable(),
+        _ => return None,
+    };
+    Some(finding.with_key(subject.container_field("volumeMounts")))
+}
+
+fn exposed() -> Finding {
+    let text = "the container may run as root, and every user in it can read the token; with the canary, an \
+                unprivileged worker could then choose the configuration that root loads in new Pods";
+    Finding::new(Rule::ReadableToken, text).with_suggestion(&[
+        "if the image's user is not root, set runAsUser to its UID in the Pod's securityContext",
+        "otherwise, mount a token that only root can read, with these entries in the container and the Pod:",
+        &format!("volumeMounts: [{{name: token, mountPath: {TOKEN_PATH}, readOnly: true}}]"),
+        ROOT_ONLY_VOLUME,
+    ])
+}
+
+fn unreadable() -> Finding {
+    let text = "only root can read the mounted token, but the container does not run as root: kubesup cannot call the \
+                API server";
+    Finding::new(Rule::NoToken, text).with_suggestion(&["remove the token's volume and its mount"])
+}
+
+/// Returns the mode of the token in a volume that the container mounts at the standard path.
+fn mounted_mode(spec: &PodSpec, container: &Container) -> Option<i32> {
+    let mut mounts = container.volume_mounts.iter().flatten();
+    let mount = mounts.find(|mount| mount.mount_path.trim_end_matches('/') == TOKEN_PATH)?;
+    let mut volumes = spec.volumes.iter().flatten();
+    token_mode(volumes.find(|volume| volume.name == mount.name)?)
+}
+
+fn token_mode(volume: &Volume) -> Option<i32> {
+    // A legacy Secret can also hold a token.
+    if let Some(secret) = &volume.secret {
+        return Some(secret.default_mode.unwrap_or(DEFAULT_MODE));
+    }
+    let projected = volume.projected.as_ref()?;
+    let mut sources = projected.sources.iter().flatten();
+    let has_token = sources.any(|source| source.service_account_token.is_some());
+    has_token.then(|| projected.default_mode.unwrap_or(DEFAULT_MODE))
+}
+
+/// Returns whether the kubelet ignores the volume's mode, and gives the token to the Pod's group or to its only user.
+fn is_restricted_by_kubelet(spec: &PodSpec) -> bool {
+    let containers = spec
+        .init_containers
+        .iter()
+        .flatten()
+        .chain(&spec.containers);
+    let mut users = containers.map(|container| user(spec, container));
+    let first = users.next().flatten();
+    let context = spec.security_context.as_ref();
+    context.is_some_and(|it| it.fs_group.is_some())
+        || (first.is_some() && users.all(|user| user == first))
+}
+
+fn user(spec: &PodSpec, container: &Container) -> Option<i64> {
+    let own = container.security_context.as_ref();
+    own.and_then(|it| it.run_as_user)
+        .or_else(|| spec.security_context.as_ref()?.run_as_user)
+}
+
+fn may_be_root(spec: &PodSpec, container: &Container) -> bool {
+    let own = container.security_context.as_ref();
+    let non_root = own
+        .and_then(|it| it.run_as_non_root)
+        .or_else(|| spec.security_context.as_ref()?.run_as_non_root);
+    non_root != Some(true) && user(spec, container).is_none_or(|uid| uid == 0)
+}
+
+/// Returns whether root in the container can start a worker as another user.
+fn may_switch_users(container: &Container) -> bool {
+    let Some(context) = &container.security_context else {
+        return true;
+    };
+    let has_setuid = |names: &Option<Vec<String>>| {
+        let mut names = names.iter().flatten();
+        names.any(|name| ["ALL", "SETUID"].contains(&name.to_uppercase().as_str()))
+    };
+    let capabilities = context.capabilities.as_ref();
+    context.privileged == Some(true)
+        || capabilities.is_none_or(|it| has_setuid(&it.add) || !has_setuid(&it.drop))
+}
+
+/// Reports that Kubernetes does not mount a token by itself.
+fn not_mounted(subject: &Subject, spec: &PodSpec, accounts: &[ServiceAccount]) -> Option<Finding> {
+    let account = subject.service_account();
+    let (by, suggestion) = match spec.automount_service_account_token {
+        Some(false) => ("the Pod", "  automountServiceAccountToken: true"),
+        None if account_automount(accounts, &account) == Some(false) => (
+            "the ServiceAccount",
+            "  automountServiceAccountToken: true   # the Pod's value overrides the ServiceAccount's",
+        ),
+        Some(true) | None => return None,
+    };
+    let text = format!(
+        "automountServiceAccountToken of {by} is false, and no token volume is mounted at {TOKEN_PATH}: kubesup \
+         cannot call the API server"
+    );
+    Some(
+        Finding::new(Rule::NoToken, text)
+            .with_key("automountServiceAccountToken")
+            .with_suggestion(&["spec:", suggestion]),
+    )
+}
+
+fn account_automount(accounts: &[ServiceAccount], name: &str) -> Option<bool> {
+    let account = accounts
+        .iter()
+        .find(|account| account.metadata.name.as_deref() == Some(name))?;
+    account.automount_service_account_token
+}
