@@ -132,7 +132,8 @@ prepare_stock() { # [TEST...]
   local name directory archive
   if [[ $# = 0 || $* == *podman* ]]; then prepare_registry podman conmon; else prepare_registry; fi
   [ $# -gt 0 ] || set -- nginx httpd haproxy redis mosquitto static unprivileged shell
-  export NODE_STOCK=$images/stock
+  HELM=$("$root/tests/tools/install.py" helm)
+  export HELM NODE_STOCK=$images/stock
   mkdir "$NODE_STOCK"
   for name in "${@%%-*}"; do
     for directory in "$here/stock/images/$name"*; do

@@ -10,7 +10,8 @@ ip link add cni0 address 02:00:0a:f4:00:01 type bridge
 # Starting many Pods must not delay the removal of an endpoint until after the drain. The node has its own PID
 # namespace, and each thread has its own priority.
 for pid in $(pgrep '^(etcd|kube-apiserver|kube-controller|kube-proxy|kubelet)'); do
-  (cd "/proc/$pid/task" && renice -n -15 -p [0-9]* >/dev/null)
+  # A child has its parent's name until it executes a command, and can exit at any time.
+  (cd "/proc/$pid/task" && renice -n -15 -p [0-9]* >/dev/null) || [ ! -e "/proc/$pid" ]
 done
 serve_images "$NODE_STOCK"/*.tar
 PYTHONPATH=$here/compare exec python3 -B "$here/stock/main.py" "$@"

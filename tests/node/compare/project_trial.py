@@ -62,6 +62,28 @@ def short_hash(fields: bytes) -> str:
     return hashlib.sha256(fields).hexdigest()[:12]
 
 
+def forge_state(path: str, token: str, pod: Pod, config_maps: dict[str, dict[str, str]]) -> None:
+    """Patches the state at an API path, so that the latest revision has failed and these ConfigMaps are stable."""
+    copy, hashed = b"kubesup-stored-copy 1\n", b""
+    for name, data in sorted(config_maps.items()):
+        items = [(key.encode(), value.encode()) for key, value in sorted(data.items())]
+        hashes = [(key, hashlib.sha256(value).digest()) for key, value in items]
+        copy += encode_fields(name.encode(), *sum(items, ()), b"")
+        hashed += encode_fields(name.encode(), *sum(hashes, ()), b"")
+    revision = short_hash(hashed)
+
+    state = json.loads(ApiServer().request("GET", path)["metadata"]["annotations"][STATE_ANNOTATION])
+    failure = {"pod": pod.name, "reason": "a forged failure", "cause": "exit"}
+    state["group"] |= {"stable": revision, "stage": {"failed": failure}}
+    group = json.dumps(state["group"], sort_keys=True, separators=(",", ":"))
+    state["checksum"] = short_hash(encode_fields(group.encode()))
+    patch = {
+        "metadata": {"annotations": {STATE_ANNOTATION: json.dumps(state, sort_keys=True)}},
+        "binaryData": {f"stored-copy-{revision}": base64.b64encode(copy).decode()},
+    }
+    ApiServer(token).request("PATCH", path, patch)
+
+
 class ProjectTrial(Trial):
     """Deploys with `kubectl apply -k` instead of Helm."""
 
@@ -167,23 +189,6 @@ class ProjectTrial(Trial):
 
     def forge_state(self, pod: Pod, config_maps: dict[str, dict[str, str]]) -> None:
         """Uses the Pod's token to mark the latest revision as failed, and to store ConfigMaps as the stable one."""
-        copy, hashed = b"kubesup-stored-copy 1\n", b""
-        for name, data in sorted(config_maps.items()):
-            items = [(key.encode(), value.encode()) for key, value in sorted(data.items())]
-            hashes = [(key, hashlib.sha256(value).digest()) for key, value in items]
-            copy += encode_fields(name.encode(), *sum(items, ()), b"")
-            hashed += encode_fields(name.encode(), *sum(hashes, ()), b"")
-        revision = short_hash(hashed)
-
-        path = f"/api/v1/namespaces/{self.namespace}/configmaps/kubesup.app.default.rollout"
-        state = json.loads(self._api.request("GET", path)["metadata"]["annotations"][STATE_ANNOTATION])
-        failure = {"pod": pod.name, "reason": "a forged failure", "cause": "exit"}
-        state["group"] |= {"stable": revision, "stage": {"failed": failure}}
-        group = json.dumps(state["group"], sort_keys=True, separators=(",", ":"))
-        state["checksum"] = short_hash(encode_fields(group.encode()))
-        patch = {
-            "metadata": {"annotations": {STATE_ANNOTATION: json.dumps(state, sort_keys=True)}},
-            "binaryData": {f"stored-copy-{revision}": base64.b64encode(copy).decode()},
-        }
         token = next(Path(os.environ["NODE_WORK"]).glob(f"kubelet/pods/{pod.uid}/volumes/*/*/token")).read_text()
-        ApiServer(token).request("PATCH", path, patch)
+        path = f"/api/v1/namespaces/{self.namespace}/configmaps/kubesup.app.default.rollout"
+        forge_state(path, token, pod, config_maps)

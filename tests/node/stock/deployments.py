@@ -46,7 +46,7 @@ class Deployment(BaseTrial):
         file = HERE / "templates" / (self.layout.template or self.layout.file)
         return file.read_text().replace("TEMPLATE", release.template)
 
-    def _render(self, release: Release) -> str:
+    def render(self, release: Release) -> str:
         return re.sub(r"{{cfg\.(\w+)}}", lambda match: getattr(release, match[1]), self._template(release))
 
     def _apply(self) -> None:
@@ -102,17 +102,27 @@ class Deployment(BaseTrial):
         for pod in self.pods():
             self.wait_until(f"{pod.name} has saved its data", pod.processes()[0].path(self.layout.snapshot).exists)
 
-    def await_worker(self) -> dict[str, str]:
-        """Returns the fields of /proc/PID/status for the oldest process that has the expected user."""
+    def await_worker(self, pod: Pod | None = None) -> dict[str, str]:
+        """Returns the fields of /proc/PID/status for the oldest process that has the expected user in a Pod."""
 
         def find() -> dict[str, str] | None:
-            for process in self.pods()[0].processes(self.layout.process):
+            for process in (pod or self.pods()[0]).processes(self.layout.process):
                 fields = dict(re.findall(r"(\w+):\t(.*)", Path(f"/proc/{process.pid}/status").read_text()))
                 if int(fields["Uid"].split()[1]) == self.layout.uid:
                     return fields
             return None
 
         return self.wait_until(f"{self.layout.process} runs as user {self.layout.uid}", find)
+
+    def run_as(self, worker: dict[str, str], *command: str) -> tuple[int | None, str, str]:
+        """Runs a command with a worker's user, groups and file system."""
+        user = f"--userspec=+{self.layout.uid}:+{worker['Gid'].split()[1]}"
+        groups = f"--groups={','.join(worker['Groups'].split())}"
+        return self._execute(["chroot", user, groups, f"/proc/{worker['Pid']}/root", *command], TIMEOUT)
+
+    def response(self, pod: Pod) -> str | None:
+        """Returns the edit with which a Pod responds."""
+        return self._client.request(pod.address).edit
 
 
 class Plain(Deployment):
@@ -126,7 +136,7 @@ class Plain(Deployment):
         (self._project / "kustomization.yaml").write_text(json.dumps(kustomization))
 
     def apply(self, release: Release) -> None:
-        (self._project / self.layout.file).write_text(self._render(release))
+        (self._project / self.layout.file).write_text(self.render(release))
         self._apply()
 
     def expect_success(self, release: Release) -> None:
@@ -150,6 +160,18 @@ class Project(Deployment):
         self.log(output + errors)
         self.expect(actual == status, f"kubesup {arguments[0]} exits with {status}, not {actual}: {output}{errors}")
         return output + errors
+
+    def run_script(self, script: str) -> None:
+        """Runs commands from the documentation in this namespace. All of them must succeed."""
+        programs = self._directory / "bin"
+        programs.mkdir(exist_ok=True)
+        for name, variable in (("kubectl", "KUBECTL"), ("kubesup", "NODE_KUBESUP")):
+            (programs / name).write_text(f'#!/bin/sh\nexec "${variable}" "$@" -n {self.namespace}\n')
+            (programs / name).chmod(0o755)
+        command = ["env", f"PATH={programs}:{os.environ['PATH']}", "bash", "-eo", "pipefail", "-c", script]
+        status, output, errors = self._execute(command, GATE_TIMEOUT)
+        self.log(output + errors)
+        self.expect(status == 0, f"{script} succeeds: {output}{errors}")
 
     def _init(self, flags: list[str], warnings: tuple[str, ...], wrapper: tuple[str, ...] = ()) -> str:
         layout = self.layout
@@ -202,10 +224,7 @@ class Project(Deployment):
         kubectl = [os.environ["KUBECTL"], f"--namespace={self.namespace}"]
         status, _, errors = self._execute([*kubectl, "exec", self.pods()[0].name, "--", "cat", TOKEN], TIMEOUT)
         self.expect(status == 0, f"root can read the token: {errors}")
-        user = f"--userspec=+{self.layout.uid}:+{worker['Gid'].split()[1]}"
-        groups = f"--groups={','.join(worker['Groups'].split())}"
-        command = ["chroot", user, groups, f"/proc/{worker['Pid']}/root", "/bin/cat", TOKEN]
-        errors = self._execute(command, TIMEOUT)[2]
+        errors = self.run_as(worker, "/bin/cat", TOKEN)[2]
         self.expect(f"{TOKEN}: Permission denied" in errors, f"the worker cannot read the token: {errors}")
 
 
@@ -234,7 +253,7 @@ class FileProject(Project):
 
     def create(self) -> None:
         layout = self.layout
-        (self._directory / layout.file).write_text(self._render(FIRST))
+        (self._directory / layout.file).write_text(self.render(FIRST))
         health_check = layout.health_check or f"http://pod-ip:{layout.port}/"
         flags = ["--file", f"{layout.file}={layout.path}", "--health-check", health_check]
         if layout.reload:
@@ -244,7 +263,7 @@ class FileProject(Project):
         self._check()
 
     def apply(self, release: Release) -> None:
-        (self._project / "files" / self.layout.file).write_text(self._render(release))
+        (self._project / "files" / self.layout.file).write_text(self.render(release))
         self._apply()
 
     def instances(self) -> set[tuple]:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from attacks import GuideChart, PlainChart, forge_and_recover, read_token, redirect_link
 from base_trial import Violation
 from compare import prepare_node, print_logs_in_ci
 from deployments import HERE, FileProject, Plain, Project, TemplateProject
@@ -144,6 +145,7 @@ TEMPLATE_TESTS: dict[str, tuple[Layout, Callable]] = {
     "nginx-bad-link": (LAYOUTS["nginx"], link_to_directory),
     "haproxy-skopeo": (LAYOUTS["haproxy"], read_with_skopeo),
     "haproxy-podman": (LAYOUTS["haproxy"], read_with_podman),
+    "haproxy-forged-value": (LAYOUTS["haproxy"], forge_and_recover),
 }
 # The tests of `init --file`.
 FILE_TESTS: dict[str, tuple[Layout, Callable]] = {
@@ -158,8 +160,16 @@ FILE_TESTS: dict[str, tuple[Layout, Callable]] = {
         replace(LAYOUTS["nginx"], kind="daemonset", replicas=1, flags=("--kind=daemonset",)),
         file_lifecycle,
     ),
+    "haproxy-forged-file": (LAYOUTS["haproxy"], forge_and_recover),
+    "mosquitto-redirect": (LAYOUTS["mosquitto"], redirect_link),
 }
-TESTS = TEMPLATE_TESTS | FILE_TESTS
+# The tests of the guide for charts. The chart's nginx.conf names no user for the workers.
+CHART_TESTS: dict[str, tuple[Layout, Callable]] = {
+    "nginx-chart-token": (replace(LAYOUTS["nginx"], uid=65534), read_token),
+}
+TESTS = TEMPLATE_TESTS | FILE_TESTS | CHART_TESTS
+# The tests that also run without kubesup.
+CONTROLS = {lifecycle: Plain, redirect_link: Plain, read_token: PlainChart}
 
 
 def expect_no_failed_requests(project: Project) -> str:
@@ -188,10 +198,11 @@ def run_test(api: ApiServer, name: str) -> bool:
     started = time.monotonic()
     layout, steps = TESTS[name]
     directory = Path(tempfile.mkdtemp(prefix="kubesup-stock-"))
-    project = (FileProject if name in FILE_TESTS else TemplateProject)(api, layout, directory / name)
+    way = GuideChart if name in CHART_TESTS else FileProject if name in FILE_TESTS else TemplateProject
+    project = way(api, layout, directory / name)
     trials = [project]
-    if steps is lifecycle:
-        trials.append(Plain(api, replace(layout, pod_security="baseline"), directory / f"{name}-plain"))
+    if control := CONTROLS.get(steps):
+        trials.append(control(api, replace(layout, pod_security="baseline"), directory / f"{name}-plain"))
     try:
         with ThreadPoolExecutor() as executor:
             list(executor.map(lambda trial: trial.run(steps), trials))
