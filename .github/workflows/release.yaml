@@ -1,5 +1,6 @@
 # Builds, signs and publishes the release of a tag such as v0.1.0. CONTRIBUTING.md describes the setup.
 # Keep the logic in release/, where `make test-publish` tests it.
+# Pin each action by commit, because its owner can move a tag, and these jobs build and sign the release.
 name: Release
 
 on:
@@ -30,7 +31,7 @@ jobs:
       SOURCE_URL: ${{ steps.settings.outputs.SOURCE_URL }}
       IMAGE: ${{ steps.settings.outputs.IMAGE }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
       - run: tests/tools/install.py gh | xargs dirname >>"$GITHUB_PATH"
@@ -58,14 +59,14 @@ jobs:
     env:
       KUBESUP_RELEASE_IMAGE: ${{ needs.prepare.outputs.IMAGE }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
       # The archive gets the license notices of the build job's Rust, so use the same version.
       - run: rustup toolchain install 1.95 --profile minimal --no-self-update
       - run: cargo +1.95 build --locked --profile dist --package kubesup --bin kubesup
       - run: release/smoke.sh target/dist/kubesup "$KUBESUP_RELEASE_IMAGE"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: darwin-${{ matrix.architecture }}
           path: target/dist/kubesup
@@ -88,7 +89,7 @@ jobs:
       SOURCE_URL: ${{ needs.prepare.outputs.SOURCE_URL }}
       IMAGE: ${{ needs.prepare.outputs.IMAGE }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
       # The checkout belongs to another user, and the image label needs the commit.
@@ -97,12 +98,12 @@ jobs:
       - run: make release
       - run: tar -xf target/artifacts/kubesup-*-linux-*.tar.gz -C target
       - run: release/smoke.sh target/kubesup-*/kubesup "$IMAGE"
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
           name: darwin-${{ matrix.architecture }}
           path: target/darwin
       - run: release/darwin.sh target/darwin/kubesup target/artifacts
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: release-${{ matrix.architecture }}
           path: target/artifacts
@@ -122,11 +123,11 @@ jobs:
       # cosign signs with the identity of this workflow.
       id-token: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
       - run: tests/tools/install.py cosign gh skopeo | xargs dirname >>"$GITHUB_PATH"
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
           pattern: release-*
           path: downloads
