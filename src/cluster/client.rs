@@ -7,6 +7,7 @@ use std::fmt;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use http::uri::Scheme;
 use http::{Request, Response, Uri};
@@ -23,6 +24,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
+use super::outage::Coordinator;
 use super::resolver::Resolver;
 use super::small_file;
 use super::timeouts::Timeouts;
@@ -304,10 +306,11 @@ fn proxied(kubeconfig: &Kubeconfig) -> Option<String> {
 #[derive(Clone)]
 pub struct Connection {
     config: Config,
-    auth: Option<std::sync::Arc<AuthLayer>>,
+    auth: Option<Arc<AuthLayer>>,
     headers: ExtraHeadersLayer,
     transport: Transport,
     timeouts: Timeouts,
+    coordinator: Arc<Coordinator>,
 }
 
 /// Prepares a connection and reads the credentials. Does not send a request.
@@ -350,12 +353,10 @@ pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, C
         problem: error.to_string(),
     };
     Ok(Connection {
-        auth: config
-            .auth_layer()
-            .map_err(credentials)?
-            .map(std::sync::Arc::new),
+        auth: config.auth_layer().map_err(credentials)?.map(Arc::new),
         headers: config.extra_headers_layer().map_err(credentials)?,
         transport: Transport::new(tls, name, timeouts.response),
+        coordinator: Coordinator::new(timeouts.outage_backoff.clone()),
         config,
         timeouts,
     })
@@ -395,6 +396,11 @@ impl Connection {
     /// Returns the timeouts of this connection.
     pub fn timeouts(&self) -> &Timeouts {
         &self.timeouts
+    }
+
+    /// Returns the coordinator that all watches of this connection share.
+    pub(super) fn coordinator(&self) -> &Arc<Coordinator> {
+        &self.coordinator
     }
 
     /// Returns a client that uses this connection.

@@ -23,6 +23,7 @@ pub mod lease_task;
 #[cfg(test)]
 mod mock_server;
 mod other_groups;
+mod outage;
 pub mod port_forward;
 mod resolver;
 pub mod rollout;

@@ -23,6 +23,7 @@ pub(super) async fn within<T>(description: &str, future: impl Future<Output = T>
 pub(super) fn short_timeouts() -> Timeouts {
     Timeouts {
         backoff: Duration::from_millis(20)..=Duration::from_millis(160),
+        outage_backoff: Duration::from_millis(40)..=Duration::from_millis(160),
         ..Timeouts::default()
     }
 }

@@ -22,11 +22,15 @@ const LIST: Duration = Duration::from_secs(60);
 /// 300 s to 350 s.
 const LONGEST_WATCH: u32 = 290;
 
-/// The initial and maximum delay before a failed watch starts again, before jitter.
+/// The initial and maximum delay before an interrupted watch or one with its own error starts again, before jitter.
 ///
-/// With jitter, every watch retries within 9 s of the end of an outage. During the outage, 1,000 Pods with three
-/// watches each make about 600 attempts per second.
+/// With jitter, the watch retries within 9 s. The watch of the group's Lease uses this delay after every failure.
 const WATCH_BACKOFF: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(5);
+
+/// The initial and maximum delay between two attempts while the API server is unavailable, including jitter.
+///
+/// At the maximum, 1,000 Pods make about 45 attempts per second. client-go's watches wait 30 s to 60 s.
+const OUTAGE_BACKOFF: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(30);
 
 /// The initial and maximum delay before kubesup repeats a failed write of the role label, before
 /// jitter.
@@ -45,6 +49,8 @@ pub struct Timeouts {
     pub watch_seconds: RangeInclusive<u32>,
     /// The backoff range of a watch ([`WATCH_BACKOFF`]).
     pub backoff: RangeInclusive<Duration>,
+    /// The backoff range while the API server is unavailable ([`OUTAGE_BACKOFF`]).
+    pub outage_backoff: RangeInclusive<Duration>,
 }
 
 impl Default for Timeouts {
@@ -54,6 +60,7 @@ impl Default for Timeouts {
             list: LIST,
             watch_seconds: LONGEST_WATCH / 5 * 4..=LONGEST_WATCH,
             backoff: WATCH_BACKOFF,
+            outage_backoff: OUTAGE_BACKOFF,
         }
     }
 }

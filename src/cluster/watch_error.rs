@@ -57,6 +57,19 @@ impl Failure {
         }
     }
 
+    /// Returns whether the server is unreachable, overloaded or failing, or rejects the credentials that all watches
+    /// share. A 403 response does not count, because it may concern only one watch.
+    pub(super) fn concerns_server(&self) -> bool {
+        match self {
+            Failure::Watcher(error) => match status(error) {
+                Some(status) => matches!(status.code, 401 | 429 | 500..=599),
+                None => true,
+            },
+            Failure::ListTimeout(_) => true,
+            Failure::Undecodable { .. } => false,
+        }
+    }
+
     /// Returns the user who lacks a permission, if the API server names one.
     pub(super) fn denied_user(&self) -> Option<String> {
         let Failure::Watcher(error) = self else {
@@ -412,6 +425,19 @@ mod tests {
         ] {
             let error = watcher::Error::InitialListFailed(error);
             assert_eq!(is_server_down(&error), expected, "{error:?}");
+        }
+    }
+
+    #[test]
+    fn only_errors_that_all_watches_share_concern_server() {
+        let concerns_server =
+            |error| Failure::from(watcher::Error::InitialListFailed(error)).concerns_server();
+        assert!(concerns_server(io_error(io::ErrorKind::ConnectionRefused)));
+        for code in [401, 429, 500, 503, 504] {
+            assert!(concerns_server(api(code)), "{code}");
+        }
+        for code in [400, 403, 404, 410] {
+            assert!(!concerns_server(api(code)), "{code}");
         }
     }
 

@@ -13,7 +13,7 @@ use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::tcp_proxy::TcpProxy;
 use crate::support::{wait_for, wait_until};
 
-/// The duration of the outage, which is longer than the maximum retry backoff.
+/// The duration of the outage, which is long enough for the maximum delay between two attempts.
 const OUTAGE: Duration = Duration::from_secs(30);
 
 #[test]
@@ -161,6 +161,41 @@ fn api_server_restart_does_not_disturb_program() {
 
     assert_only_edit_arrives(&kubesup);
     assert_eq!(kubesup.main_pid(), pid, "the program must not restart");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn edit_reaches_three_pods_within_10s_after_5s_outage() {
+    let server = ApiServer::start();
+    let namespace = Namespace::new(&server);
+    namespace.grant(&["demo-config"]);
+    namespace.endpoints(&[]);
+    namespace.config_map("demo-config", json!({"greeting": "hi"}));
+    let package = demo_package();
+    package.write("hooks/reconfigure", RECONFIGURE);
+    let pods = [0, 1, 2].map(|number| {
+        namespace.member(number, json!({"kubesup.dev/config": "demo-config"}));
+        let kubesup = namespace.kubesup().package(package.path());
+        kubesup.env("POD_NAME", &format!("demo-{number}")).start()
+    });
+    pods.iter().for_each(Kubesup::wait_ready);
+
+    server.kill();
+    // The test depends on the duration of the outage.
+    std::thread::sleep(Duration::from_secs(5));
+    server.resume();
+    namespace.config_map("demo-config", json!({"greeting": "after"}));
+
+    wait_for(
+        "every Pod reloads the edit",
+        Duration::from_secs(10),
+        || {
+            let is_stale =
+                |pod: &&Kubesup| !pod.read("var/reconfigured").contains("greeting=after");
+            let stale = pods.iter().find(is_stale);
+            stale.map_or(Ok(()), |pod| Err((pod.readyz(), pod.log())))
+        },
+    );
 }
 
 #[test]

@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use http::header::RETRY_AFTER;
 use http::{Request, Response, Version};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -55,6 +56,8 @@ struct History {
     watch_requested: Option<Instant>,
     /// The local address of the HTTP/2 connection.
     connection: Option<SocketAddr>,
+    /// The `Retry-After` header of the last error response, which kube's errors omit.
+    retry_after: Duration,
 }
 
 impl Session {
@@ -79,6 +82,11 @@ impl Session {
         self.established.notified().await;
     }
 
+    /// Returns the delay that the server requested with its last error response, or zero.
+    pub(super) fn retry_after(&self) -> Duration {
+        self.history().retry_after
+    }
+
     async fn send(
         self: Arc<Self>,
         transport: Transport,
@@ -91,6 +99,10 @@ impl Session {
         }
         let response = transport.send(request).await?;
         if !response.status().is_success() {
+            // The API server sends a number of seconds, never a date.
+            let header = response.headers().get(RETRY_AFTER);
+            let seconds = header.and_then(|header| header.to_str().ok()?.parse().ok());
+            self.history().retry_after = Duration::from_secs(seconds.unwrap_or_default());
             return Ok(response.map(|body| Box::new(body.map_err(BoxError::from)) as _));
         }
         self.check_connection(&response)?;

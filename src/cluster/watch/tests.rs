@@ -4,6 +4,7 @@ mod deltas;
 mod desired;
 mod errors;
 mod interruptions;
+mod outage;
 
 use std::time::Duration;
 

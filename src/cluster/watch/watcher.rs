@@ -1,12 +1,14 @@
 //! Runs one watch, and converts the events of kube's watcher to deltas.
 //!
 //! After any error, the watch reports the error, backs off with jitter and starts a new watcher, which lists again.
+//! [`crate::outage`] decides when.
 
 use std::convert::Infallible;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use kube::core::ObjectMeta;
 use kube::runtime::watcher::{Config, Event, watcher};
 use kube::{Api, ResourceExt as _};
@@ -22,6 +24,7 @@ use crate::backoff::Backoff;
 use crate::client::Connection;
 use crate::decode::Decoded;
 use crate::freshness::Recorder;
+use crate::outage::{Cause, Established, Retries};
 use crate::sanitize::sanitize;
 use crate::watch_error::Failure;
 use crate::watch_spec::Target;
@@ -78,24 +81,46 @@ impl<K: Watched> Watcher<K> {
     }
 
     async fn watch_forever(&mut self) {
-        let bounds = self.connection.timeouts().backoff.clone();
-        let mut backoff = Backoff::new(bounds.clone());
+        let timeouts = self.connection.timeouts().clone();
+        let mut backoff = Backoff::new(timeouts.backoff.clone());
+        let mut retries = Retries::new(Arc::clone(self.connection.coordinator()));
         loop {
             let started = Instant::now();
-            let Err(failure) = self.watch_until_failure().await;
-            if started.elapsed() > *bounds.end() {
+            let seconds = fastrand::u32(timeouts.watch_seconds.clone());
+            let session = Session::new(Duration::from_secs(seconds.into()), self.recorder.clone());
+            let mut established = None;
+            let Err(failure) = self
+                .watch_until_failure(&session, seconds, &mut established)
+                .await;
+            let was_established = established.take().is_some();
+            let cause = if failure.concerns_server() && !was_established {
+                let retry_after = session.retry_after();
+                Cause::Server { retry_after }
+            } else {
+                Cause::Watch
+            };
+            if started.elapsed() > *timeouts.backoff.end() {
                 backoff.reset();
             }
+            // A group has no leader until its members observe the Lease again, so that watch waits for no other.
+            let retry = if self.target.is_lease() {
+                sleep(backoff.next(fastrand::f64())).left_future()
+            } else {
+                retries.after_failure(cause, &mut backoff).right_future()
+            };
             self.report(&failure).await;
-            sleep(backoff.next(fastrand::f64())).await;
+            retry.await;
         }
     }
 
-    /// Runs one kube watcher.
-    async fn watch_until_failure(&mut self) -> Result<Infallible, Failure> {
+    /// Runs one kube watcher, whose watch requests last for `seconds`. Sets `established` if the server accepts one.
+    async fn watch_until_failure(
+        &mut self,
+        session: &Arc<Session>,
+        seconds: u32,
+        established: &mut Option<Established>,
+    ) -> Result<Infallible, Failure> {
         let timeouts = self.connection.timeouts().clone();
-        let seconds = fastrand::u32(timeouts.watch_seconds);
-        let session = Session::new(Duration::from_secs(seconds.into()), self.recorder.clone());
         let api = Api::namespaced(session.client(&self.connection), self.target.namespace());
         let mut events = pin!(watcher(api, self.config().timeout(seconds)));
         // The previous objects stay in effect until the list is complete.
@@ -105,7 +130,10 @@ impl<K: Watched> Watcher<K> {
             tokio::select! {
                 biased;
                 // A list does not end the error, because the server can still reject the watch.
-                () = session.established() => self.recover().await,
+                () = session.established() => {
+                    *established = Some(self.connection.coordinator().establish());
+                    self.recover().await;
+                }
                 // kube's watcher never ends.
                 Some(event) = events.next() => self.handle_event(event?, &mut listing).await?,
                 () = sleep(timeouts.list), if listing.is_some() => return Err(Failure::ListTimeout(timeouts.list)),
