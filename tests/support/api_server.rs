@@ -74,6 +74,8 @@ struct Guarded {
 impl Guarded {
     fn start(program: &Path, arguments: &[String], log: &Path) -> Guarded {
         let pid_file = log.with_extension("pid");
+        // Forget the previous process, if there was one.
+        let _ = fs::remove_file(&pid_file);
         let log = File::create(log).expect("a log file");
         let shell = Command::new("/bin/sh")
             .args([
@@ -297,6 +299,7 @@ impl ApiServer {
                     .collect::<Vec<_>>()
                     .join("\n")
             };
+            assert!(self.is_running(), "the API server exited:\n{}", tail());
             if !certificates.join("apiserver.crt").exists() {
                 return Err(tail());
             }
@@ -311,6 +314,13 @@ impl ApiServer {
     /// Returns the path of the audit log of kubesup's requests. See [`audit`].
     pub fn audit_log(&self) -> PathBuf {
         self.dir.join("audit.log")
+    }
+
+    /// Returns whether the process exists and is not a zombie, or has not written its PID yet.
+    fn is_running(&self) -> bool {
+        let pid = fs::read_to_string(self.dir.join("kube-apiserver.pid")).unwrap_or_default();
+        let stat = fs::read_to_string(format!("/proc/{}/stat", pid.trim()));
+        pid.is_empty() || stat.is_ok_and(|stat| !stat.contains(") Z "))
     }
 
     fn is_ready(&self) -> Result<(), String> {

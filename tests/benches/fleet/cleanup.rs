@@ -12,11 +12,19 @@ use crate::support::block_on;
 
 /// The environment variable that marks the measuring child process.
 const CHILD_MARKER: &str = "FLEET_IS_KEPT";
+/// The exit status of a Rust program after a panic.
+const PANIC_STATUS: i32 = 101;
 
 /// Runs `measure` in a child process with a dedicated temporary directory. This process acts as a subreaper and kills
-/// all remaining descendants afterward.
+/// all remaining descendants afterward. Only then does it remove the directory.
 pub fn run_with_cleanup(measure: impl FnOnce()) {
     if std::env::var_os(CHILD_MARKER).is_some() {
+        // Exit without unwinding, so that no destructor removes files that the supervisors still use.
+        let report = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            report(panic);
+            exit(PANIC_STATUS);
+        }));
         return measure();
     }
     set_child_subreaper(Some(getpid())).expect("the process becomes a subreaper");

@@ -65,9 +65,13 @@ const EDIT_CPU_RATIO: f64 = 6.0;
 /// Anonymous memory of one supervisor, as a multiple of that of a single supervisor, which `make bench` limits.
 const SUPERVISOR_MEMORY_RATIO: f64 = 1.2;
 
-/// The budget for the time from the readiness of a restarted API server until all Pods are up to date. The backoff of
-/// a watch takes up to 9 s, and the lists of 1,000 Pods take about 10 s on two cores.
-const RECOVERY_SECONDS: f64 = 20.0;
+/// The budget for the time from the readiness of a restarted API server until all Pods are up to date. A Pod waits up
+/// to 30 s between two attempts, and the lists of 1,000 Pods take about 10 s on two cores.
+const RECOVERY_SECONDS: f64 = 40.0;
+/// The time until a restarted API server is ready, as a multiple of that time without supervisors.
+const READY_RATIO: f64 = 3.0;
+/// The requests of one Pod that a restarted API server rejects.
+const REJECTED_REQUESTS: f64 = 3.0;
 
 /// A snapshot of request counts and CPU times, for computing differences.
 struct Snapshot<'a, 'b> {
@@ -125,20 +129,28 @@ fn start(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
         Measurement::new("… supervisor CPU time", "s", supervisor_cpu).each("ms", 1000.0),
     ];
     // An overloaded API server rejects some requests, and each retry lists again. `rollout` has the budget for lists.
-    results.extend(by_kind(requests, None));
+    results.extend(by_kind(requests, None, None));
     results
 }
 
-fn by_kind(requests: Requests, max_lists: Option<f64>) -> [Measurement; 4] {
-    let lists = Measurement::new("… LIST", "", requests.lists).each("", 1.0);
+/// Returns the request counts, with budgets for each Pod.
+fn by_kind(
+    requests: Requests,
+    max_lists: Option<f64>,
+    max_rejected: Option<f64>,
+) -> [Measurement; 4] {
+    let count = |label, value, max: Option<f64>| {
+        let count = Measurement::new(label, "", value).each("", 1.0);
+        match max {
+            Some(max) => count.derived_at_most(max),
+            None => count,
+        }
+    };
     [
-        match max_lists {
-            Some(max) => lists.derived_at_most(max),
-            None => lists,
-        },
-        Measurement::new("… WATCH", "", requests.watches).each("", 1.0),
-        Measurement::new("… other requests", "", requests.others).each("", 1.0),
-        Measurement::new("… rejected", "", requests.rejected).each("", 1.0),
+        count("… LIST", requests.lists, max_lists),
+        count("… WATCH", requests.watches, None),
+        count("… other requests", requests.others, None),
+        count("… rejected", requests.rejected, max_rejected),
     ]
 }
 
@@ -257,7 +269,8 @@ fn outage(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
             "… from API server restart until ready",
             "s",
             (ready - started_at).as_secs_f64(),
-        ),
+        )
+        .derived_at_most(READY_RATIO),
         Measurement::new(
             "… from ready until all supervisors are up to date",
             "s",
@@ -272,7 +285,7 @@ fn outage(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
         )
         .each("ms", 1000.0),
     ];
-    results.extend(by_kind(requests, None));
+    results.extend(by_kind(requests, None, Some(REJECTED_REQUESTS)));
     results
 }
 
@@ -297,6 +310,6 @@ fn rollout(supervisors: &mut Supervisors<'_>) -> Vec<Measurement> {
         Measurement::new("… API server CPU time", "s", server).each("ms", 1000.0),
     ];
     // One list each for Pods, EndpointSlices and ConfigMaps.
-    results.extend(by_kind(group.requests() - requests, Some(3.0)));
+    results.extend(by_kind(group.requests() - requests, Some(3.0), None));
     results
 }

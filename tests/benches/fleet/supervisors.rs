@@ -103,10 +103,6 @@ impl Supervisors<'_> {
 
 impl Drop for Supervisors<'_> {
     fn drop(&mut self) {
-        // After a panic, the parent process kills all remaining processes.
-        if std::thread::panicking() {
-            return;
-        }
         stop_all(&mut self.running);
         for number in 0..self.running.len() {
             let _ = std::fs::remove_dir_all(self.group.root(number));
