@@ -15,8 +15,8 @@ const RECOVERY: Duration = Duration::from_secs(5);
 pub struct Roster {
     /// Sorted by ID.
     peers: Vec<Peer>,
-    /// Each slot holder's row, and the time at which the slot expires.
-    slots: BTreeMap<PodId, (Row, Duration)>,
+    /// The row of each member that the group [waits for](Roster::is_awaited), and the time at which that wait ends.
+    awaited: BTreeMap<PodId, (Row, Duration)>,
     /// The canary and its target, and the time at which another member can replace it.
     canary: Option<(PodId, ConfigMapRevisionId, Duration)>,
     is_restarting: bool,
@@ -61,24 +61,27 @@ impl Roster {
     /// Records the slots and the canary of the other members. `is_live` is false while they may be unable to write.
     pub fn refresh(&mut self, me: PodId, group: Option<&Group>, is_live: bool, now: Duration) {
         let rows = || group.into_iter().flat_map(|group| &group.rows);
-        let holders = || rows().filter(|(id, row)| **id != me && row.slot.is_some());
-        let is_restarting = holders().any(|(_, row)| row.slot == Some(Slot::Restart));
+        let others = || rows().filter(|(id, _)| **id != me);
+        let is_restarting = others().any(|(_, row)| row.slot == Some(Slot::Restart));
         if self.is_restarting && !is_restarting {
             self.recovers_at = Some(now + RECOVERY);
         }
         self.recovers_at.take_if(|at| *at <= now);
         self.is_restarting = is_restarting;
 
-        let (slots, canary) = (std::mem::take(&mut self.slots), self.canary.take());
+        let (awaited, canary) = (std::mem::take(&mut self.awaited), self.canary.take());
         let (Some(group), true) = (group, is_live) else {
             return;
         };
-        for (id, row) in holders() {
-            let at = match slots.get(id) {
+        for (id, row) in others() {
+            if !self.is_awaited(*id, row, group) {
+                continue;
+            }
+            let at = match awaited.get(id) {
                 Some((previous, at)) if previous == row => *at,
                 _ => expiry(row, now),
             };
-            self.slots.insert(*id, (*row, at));
+            self.awaited.insert(*id, (*row, at));
         }
         if let Some(pod) = group.canary.map(|canary| canary.pod)
             && let Some(row) = group.rows.get(&pod)
@@ -90,12 +93,23 @@ impl Roster {
                 _ => expiry(row, now),
             };
             // A slow shutdown delays the canary's verdict, so its role lasts at least as long as its slot.
-            let at = match self.slots.get(&pod) {
-                Some((row, slot_at)) if row.exit_fails || row.drain.is_some() => at.max(*slot_at),
+            let at = match self.awaited.get(&pod) {
+                Some((row, slot_at))
+                    if row.slot.is_some() && (row.exit_fails || row.drain.is_some()) =>
+                {
+                    at.max(*slot_at)
+                }
                 _ => at,
             };
             self.canary = Some((pod, group.target, at));
         }
+    }
+
+    /// Returns whether a member holds a slot, or is unavailable and may yet report that the target has killed its
+    /// container.
+    fn is_awaited(&self, id: PodId, row: &Row, group: &Group) -> bool {
+        row.slot.is_some()
+            || (row.exit_fails && !self.is_available(id) && group.can_fail(row.revision))
     }
 
     /// Returns whether another member is restarting, or has only just finished.
@@ -103,13 +117,15 @@ impl Roster {
         self.is_restarting || self.recovers_at.is_some()
     }
 
-    /// Frees the slots and the canary's role that have expired, for example because a node was lost.
+    /// Stops waiting for the members whose slot, verdict or canary role has expired, for example because their node was
+    /// lost. Kubernetes never evicts the Pod of a DaemonSet from such a node.
     pub fn expire(&self, group: &mut Group, now: Duration) {
-        for (id, (_, at)) in &self.slots {
+        for (id, (_, at)) in &self.awaited {
             if *at <= now
                 && let Some(row) = group.rows.get_mut(id)
             {
-                row.slot = None;
+                (row.slot, row.drain) = (None, None);
+                row.exit_fails &= self.is_available(*id);
             }
         }
         if self.canary.is_some_and(|(.., at)| at <= now) {
@@ -118,7 +134,7 @@ impl Roster {
     }
 
     pub fn deadlines(&self) -> impl Iterator<Item = Duration> {
-        let slots = self.slots.values().map(|(_, at)| *at);
+        let slots = self.awaited.values().map(|(_, at)| *at);
         slots
             .chain(self.canary.map(|(.., at)| at))
             .chain(self.recovers_at)

@@ -1,7 +1,7 @@
 //! Runs the operations in which the first design did worse than a rolling update.
 
 use crate::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
-use crate::world::{Change, Image, Needs, ProbeTarget, Reload, SETUP, Setup, World};
+use crate::world::{Change, Edit, Image, Needs, ProbeTarget, Reload, SETUP, Setup, World};
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{RolloutPhase, Wait};
 
@@ -340,5 +340,22 @@ fn second_fix_ends_outage_after_wrong_fix() {
         world.change(Change::Edit(Newer));
         world.within(25, |it| it.all_run(Newer));
         world.assert_settles(success(reload), Newer);
+    }
+}
+
+#[test]
+fn edit_becomes_stable_although_node_died_with_it() {
+    // The node dies before the reload, during the canary's window, and during the last window.
+    for seconds in [0, 10, 40] {
+        let mut world = after(Change::Edit(New));
+        world.within(10, |it| it.group().canary.is_some());
+        world.run(seconds);
+        world.lose_node_without_eviction(2);
+        world.within(450, |it| Edit::of(it.group().stable) == New);
+        world.change(Change::Edit(Unhealthy));
+        world.within(60, |it| it.gate() == Failed);
+        world.within(30, |it| {
+            it.working().filter(|pod| pod.loaded() == Some(New)).count() == 2
+        });
     }
 }

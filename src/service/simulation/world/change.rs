@@ -243,6 +243,13 @@ impl World {
         self.commit(RolloutState::new(Some(group)));
     }
 
+    /// Loses the node of a Pod that is never evicted, as in a DaemonSet.
+    pub fn lose_node_without_eviction(&mut self, index: usize) {
+        self.change(Change::LoseNode(index));
+        self.scheduled
+            .retain(|(_, change)| *change != Change::Delete(index));
+    }
+
     fn lose_node(&mut self, index: usize) {
         self.stop_container(index);
         let pod = &mut self.pods[index];
