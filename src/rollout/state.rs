@@ -136,6 +136,10 @@ pub struct Rejection {
 /// The record of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each flag is a separate field of the stored format"
+)]
 pub struct Row {
     /// The revision that the member runs, or applies with its slot.
     pub revision: ConfigMapRevisionId,
