@@ -21,12 +21,18 @@ diagnose() {
 }
 pods_of() { each_pod "$2" --selector="app.kubernetes.io/name=$1" "${@:3}"; } # NAME TEMPLATE [FLAG...]
 dns_containers() { containers --selector=app.kubernetes.io/name=dns; }
-generation() { k get daemonset "$1" -o 'jsonpath={.metadata.annotations.deprecated\.daemonset\.template\.generation}'; } # NAME
+# Prints the hash of the current template. Fails until the controller has observed that template.
+template_hash() { # NAME
+  [[ $(k get daemonset "$1" -o 'jsonpath={.metadata.generation} {.status.observedGeneration}' | xargs -n 1 | uniq | wc -l) = 1 ]] &&
+    k get controllerrevisions --selector="app.kubernetes.io/name=$1" --sort-by=.revision \
+      -o 'jsonpath={.items[-1].metadata.labels.controller-revision-hash}'
+}
 # Returns whether each working node has only one Pod, which is ready and has the current template.
 is_released() { # NAME
-  local node all
-  all=$(pods_of "$1" '{.spec.nodeName} {.metadata.labels.pod-template-generation} {.status.containerStatuses[0].ready}')
-  for node in "${nodes[@]}"; do [ "$(grep "^$node " <<<"$all")" = "$node $(generation "$1") true" ] || return 1; done
+  local node all hash
+  hash=$(template_hash "$1") || return 1
+  all=$(pods_of "$1" '{.spec.nodeName} {.metadata.labels.controller-revision-hash} {.status.containerStatuses[0].ready}')
+  for node in "${nodes[@]}"; do [ "$(grep "^$node " <<<"$all")" = "$node $hash true" ] || return 1; done
 }
 await_release() { await "the working nodes have the release" 180 'is_released dns && is_released control'; }
 
@@ -143,7 +149,7 @@ step_broken_release() {
   k patch daemonset dns --type=json --patch='[{"op": "replace", "path": "/spec/template/spec/containers/0/args", "value": [sleep, 1d]}]' >/dev/null
   expect 1 "kubesup rollout status daemonset/dns --wait --timeout 30s"
   [ "$(dns_containers | grep -Fx "$before")" = "$before" ] || fail "the release deleted a working Pod"
-  new=$(pods_of dns '{.metadata.name} {.metadata.labels.pod-template-generation}' | sed -n "s/ $(generation dns)$//p")
+  new=$(pods_of dns '{.metadata.name} {.metadata.labels.controller-revision-hash}' | sed -n "s/ $(template_hash dns)$//p")
   expect 2 "kubesup status $new" 'another Pod'
   expect 2 "kubesup history $new" 'another Pod'
   k rollout undo daemonset/dns &>/dev/null
@@ -202,7 +208,7 @@ release_and_edit() { # STRATEGY
   k rollout restart daemonset/dns daemonset/control >/dev/null
   await_release
   await "both servers respond" 60 'answers dns && answers control'
-  pods_of dns '{.metadata.deletionTimestamp}' --field-selector="spec.nodeName=$dead" | grep -q . ||
+  pods_of dns '{.metadata.deletionTimestamp}' --field-selector="spec.nodeName=$dead" | grep . >/dev/null ||
     fail "no Pod is terminating on the dead node"
   begin_count
   begin_edit
