@@ -189,7 +189,7 @@ def project_file_typo_statefulset(trial: ProjectFileTrial) -> None:
 @scenario(PROJECT_WAYS)
 def project_file_long_drain(trial: ProjectFileTrial) -> None:
     """WebSockets keep the previous nginx running for longer than `rollout-timeout` and a stability window."""
-    trial.deploy_restarting(grace_seconds=600)
+    trial.deploy_restarting(grace_seconds=600, timeout_seconds=ROLLOUT_TIMEOUT)
     trial.allow_program_restarts(3)
     trial.open_connections()
     trial.begin_edit("good")

@@ -12,7 +12,7 @@ from load import Client
 from programs import NGINX
 from project_trial import GATE_TIMEOUT, ProjectTrial, replace_in
 from proxy_clients import UPGRADE, Backend, get, keep_alive_works, websocket_works
-from trial import HERE, ROLLOUT_TIMEOUT, Gate, Result, Trial, Way
+from trial import HERE, Gate, Result, Trial, Way
 
 ALTERNATIVES = HERE / "project/file"
 PORT = 80
@@ -88,8 +88,10 @@ class ProjectFileTrial(ProjectTrial):
             self._copy_alternative(kind, replicas)
         self._deploy_first_edit()
 
-    def deploy_restarting(self, startup_seconds: int = 0, grace_seconds: int = 30, health_path: str = "/") -> None:
-        """Like `deploy_file`, but an edit restarts nginx, and `rollout-timeout` is `ROLLOUT_TIMEOUT`."""
+    def deploy_restarting(
+        self, startup_seconds: int = 0, grace_seconds: int = 30, health_path: str = "/", timeout_seconds: int = 300
+    ) -> None:
+        """Like `deploy_file`, but an edit restarts nginx. `timeout_seconds` is the `rollout-timeout`."""
         self._program = dataclasses.replace(NGINX, container="main")
         self._values, self.client = {}, Client(NGINX.request, PORT)
         command = ["sh", "-c", f'sleep {startup_seconds}; exec "$@"', "sh", *IMAGE_COMMAND]
@@ -97,7 +99,7 @@ class ProjectFileTrial(ProjectTrial):
             (self._directory / "default.conf").write_text(self._default_conf(respond_with("first")))
             flags = [FILE_FLAG, f"--health-check=http://pod-ip:{PORT}{health_path}", "--reconfigure=restart"]
             self.run_init(*flags, *IMAGE_FLAGS, "--", *command)
-            timeout = f"kubesup.dev/rollout-timeout: {ROLLOUT_TIMEOUT}s"
+            timeout = f"kubesup.dev/rollout-timeout: {timeout_seconds}s"
             replace_in(self._manifest, "(?m)^        (?=kubesup.dev/rollout: )", f"        {timeout}\n        ")
             grace = f"terminationGracePeriodSeconds: {grace_seconds}"
             replace_in(self._manifest, "(?m)^      containers:", f"      {grace}\n      containers:")
