@@ -229,6 +229,7 @@ exit 1
 }
 
 /// Compiles a worker that calls `hide`, which must end by itself. Returns the directory and the path of the program.
+#[expect(clippy::disallowed_methods, reason = "cc is a child of the test")]
 fn compile(hide: &str) -> (TestDir, String) {
     let dir = TestDir::new();
     let headers = ["fcntl.h", "pthread.h", "signal.h", "time.h", "unistd.h"]
