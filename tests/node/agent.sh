@@ -216,8 +216,7 @@ release_and_edit() { # STRATEGY
   await_stable
   await_release
   assert_no_outage "after a release with $1 and a dead node, an edit reaches the other nodes $times"
-  expect 1 "kubesup rollout status daemonset/dns --wait --timeout 5s"
-  cat output
+  expect 1 "kubesup rollout status daemonset/dns --wait --timeout 5s" '2 of 3 are available'
 }
 
 step_dead_node() {
@@ -236,6 +235,8 @@ step_join() {
   sed -i 's/^server:/& typo: yes/; s/192\.0\.2\.[0-9]*/192.0.2.99/' dns/files/unbound.conf
   expect 1 "$(commands_of $page 2 | tail -n 1)" typo
   await "the dead node has no Pod" 120 '[ -z "$(each_pod x --field-selector="spec.nodeName=$dead")" ]'
+  # A new machine joins under the same name.
+  rm -rf "${NODE_WORK:?}"/{,containerd/}"${dead:?}"
   "$here/power.sh" on "$dead"
   nodes+=("$dead")
   await "the new node serves the stable file" 180 'answers dns && is_released dns'
