@@ -189,7 +189,6 @@ pub(in crate::commands) enum LiveCommand {
     #[command(after_help = help("0 if the probe passes, 1 if it fails, 2 if the supervisor cannot be queried", &[
         ("Test whether the program is ready", "kubesup probe /readyz"),
     ]))]
-    #[expect(clippy::doc_markdown, reason = "the comment is help text")]
     Probe {
         /// Endpoint of the HTTP API
         #[arg(value_parser = probes::PATHS)]
@@ -240,6 +239,7 @@ pub(in crate::commands) struct QueryFlags {
     #[command(flatten, next_help_heading = REMOTE)]
     remote: RemoteFlags,
     /// HTTP port of kubesup in the Pods [default: the port in the Pod's probes or KUBESUP_LISTEN_HTTP, or 9631]
+    #[expect(clippy::doc_markdown, reason = "the comment is help text")]
     #[arg(long)]
     port: Option<u16>,
 }
