@@ -293,7 +293,8 @@ rollout: parallel
 # percentage is rounded down, to a minimum of one member. Use the same rollout settings for all members of a group.
 rollout-max-unavailable: 25%
 
-# Time that a member can take to become healthy with a new revision before the rollout fails.
+# Time that a member can take to become healthy with a new revision before the rollout fails. In a restart, this time
+# begins when the previous program has exited.
 rollout-timeout: 5m
 
 # Treat undefined values in templates as errors. By default, an undefined value renders as an empty string, as in
