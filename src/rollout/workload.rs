@@ -28,8 +28,9 @@ pub struct Workload {
     pub replicas: usize,
     /// `spec.minReadySeconds`.
     pub min_ready: Duration,
-    /// The number of Pods with the current template, according to the status.
-    pub updated_replicas: usize,
+    /// The number of Pods with the current template, if the status is current and also counts terminating Pods. That of
+    /// a Deployment does not.
+    pub updated_replicas: Option<usize>,
     /// `Some` while the status may be older than the template, or counts Pods of another template. Decisions use
     /// [`Workload::unfinished_update`].
     pub update: Option<Update>,
@@ -42,19 +43,18 @@ impl Workload {
     /// already show the template of each running Pod, so no member has to list the Pods.
     pub fn unfinished_update(&self, group: Option<&Group>, peers: &[Peer]) -> Option<Update> {
         let update = self.update?;
-        let may_count_terminating_pod = match self.reference.kind {
-            WorkloadKind::Deployment => false,
-            WorkloadKind::StatefulSet => peers.iter().any(|peer| peer.terminating),
-            // A Pod that was assigned to a dead node has never had an endpoint.
-            WorkloadKind::DaemonSet => true,
+        let (Some(updated), Some(group)) = (self.updated_replicas, group) else {
+            return Some(update);
         };
-        let has_ended =
-            may_count_terminating_pod && group.is_some_and(|it| self.is_template_of_all(it, peers));
+        // A DaemonSet's Pod that was assigned to a dead node terminates without ever having had an endpoint.
+        let may_have_terminating_pod = self.reference.kind == WorkloadKind::DaemonSet
+            || peers.iter().any(|peer| peer.terminating);
+        let has_ended = may_have_terminating_pod && self.is_template_of_all(group, peers, updated);
         (!has_ended).then_some(update)
     }
 
     /// Returns whether all peers that are not terminating have the current template, and one of them is available.
-    fn is_template_of_all(&self, group: &Group, peers: &[Peer]) -> bool {
+    fn is_template_of_all(&self, group: &Group, peers: &[Peer], updated: usize) -> bool {
         let running = || peers.iter().filter(|peer| !peer.terminating);
         let row = |peer: &Peer| group.rows.get(&peer.id);
         let Some(available) = running().filter(|peer| peer.serving).find_map(row) else {
@@ -65,7 +65,7 @@ impl Workload {
             row.template == Some(self.template) && row.template_hash == available.template_hash
         };
         // A Pod that has never been healthy has no row, so only the status can account for it.
-        let is_counted = self.updated_replicas >= running().count();
+        let is_counted = updated >= running().count();
         running().all(|peer| row(peer).map_or(is_counted, is_current))
     }
 }

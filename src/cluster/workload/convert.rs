@@ -96,7 +96,8 @@ impl From<Fields> for WorkloadObject {
             template: TemplateId::of(serde_json::to_vec(&fields.template).unwrap_or_default()),
             replicas: usize::try_from(fields.replicas).unwrap_or_default(),
             min_ready: Duration::from_secs(min_ready.unwrap_or_default()),
-            updated_replicas: if is_observed { new } else { 0 },
+            updated_replicas: (is_observed && fields.kind != WorkloadKind::Deployment)
+                .then_some(new),
             update,
         };
         // The API server rejects an invalid selector.

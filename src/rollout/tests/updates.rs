@@ -52,7 +52,7 @@ fn has_ended(kind: WorkloadKind, updated_replicas: usize, pods: &[Pod]) -> bool 
         template: TemplateId::of("new"),
         replicas: 3,
         min_ready: Duration::ZERO,
-        updated_replicas,
+        updated_replicas: (kind != Deployment).then_some(updated_replicas),
         update: Some(Update::Progressing),
     };
     workload.unfinished_update(Some(&group), &peers).is_none()

@@ -101,7 +101,7 @@ impl World {
             template: self.spec.template.id(),
             replicas: self.spec.replicas + self.pending_replicas,
             min_ready: Duration::from_secs(self.setup.min_ready_seconds),
-            updated_replicas: self.owned(true).len(),
+            updated_replicas: None,
             update: self.is_updating().then_some(update),
         }
     }
