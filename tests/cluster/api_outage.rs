@@ -166,8 +166,9 @@ fn api_server_restart_does_not_disturb_program() {
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn edit_reaches_three_pods_within_10s_after_5s_outage() {
-    let server = ApiServer::start();
-    let namespace = Namespace::new(&server);
+    let namespace = Namespace::new(ApiServer::shared());
+    // A real restart would add the server's startup to the outage, and that takes much longer on a busy machine.
+    let proxy = TcpProxy::to(namespace.server);
     namespace.grant(&["demo-config"]);
     namespace.endpoints(&[]);
     namespace.config_map("demo-config", json!({"greeting": "hi"}));
@@ -175,15 +176,15 @@ fn edit_reaches_three_pods_within_10s_after_5s_outage() {
     package.write("hooks/reconfigure", RECONFIGURE);
     let pods = [0, 1, 2].map(|number| {
         namespace.member(number, json!({"kubesup.dev/config": "demo-config"}));
-        let kubesup = namespace.kubesup().package(package.path());
+        let kubesup = namespace.kubesup_via(&proxy).package(package.path());
         kubesup.env("POD_NAME", &format!("demo-{number}")).start()
     });
     pods.iter().for_each(Kubesup::wait_ready);
 
-    server.kill();
+    proxy.close();
     // The test depends on the duration of the outage.
     std::thread::sleep(Duration::from_secs(5));
-    server.resume();
+    proxy.open();
     namespace.config_map("demo-config", json!({"greeting": "after"}));
 
     wait_for(

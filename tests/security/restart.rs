@@ -83,6 +83,8 @@ fn local(package: &TestDir) -> Builder {
 fn start_and_redirect(package: &TestDir, flags: &[(&str, &str)]) -> (Directory, Kubesup) {
     let dir = Directory::new();
     let builder = dir.link(local(package), "app.conf");
+    // A check reads the file before the program does.
+    let readers = 1 + flags.iter().filter(|(name, _)| *name == "--check").count();
     let flags = flags.iter();
     let kubesup = flags
         .fold(builder, |builder, (name, value)| builder.flag(name, value))
@@ -91,7 +93,7 @@ fn start_and_redirect(package: &TestDir, flags: &[(&str, &str)]) -> (Directory, 
     wait_until(
         "the program has read its file",
         || dir.loaded(),
-        |it| it.contains("hello"),
+        |it| it.matches("hello").count() >= readers,
     );
     dir.redirect();
     (dir, kubesup)
