@@ -71,7 +71,7 @@ rules! {
     InjectLabel "inject-label" Error "A Pod or workload has the label kubesup.dev/inject, which does not add kubesup to the Pod";
     UnlistedFile "unlisted-file" Warning "A project has a file in files/, config/ or hooks/ that its kustomization does not provide at that path";
     NoToken "no-token" Error "The container has no service account token that it can read, which kubesup needs to call the API server";
-    ReadableToken "readable-token" Warning "A canary may run as root, and every user in its container can read the token, so an unprivileged worker could choose the configuration of new Pods";
+    ReadableToken "readable-token" Warning "A canary may run as root, and every user in its container or its fsGroup can read the token, so an unprivileged worker could choose the configuration of new Pods";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or selects only one role, so the members cannot discover each other";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a file, such as a certificate, changes";

@@ -15,6 +15,9 @@ const TOKEN_PATH: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const DEFAULT_MODE: i32 = 0o644;
 const READABLE_BY_OTHERS: i32 = 0o004;
 
+/// The `fsGroup` of `kubesup init` and the Helm chart, to which no image's workers belong.
+const UNUSED_GROUP: i64 = 9631;
+
 /// The volume of `kubesup init`, on one line.
 const ROOT_ONLY_VOLUME: &str = "volumes: [{name: token, projected: {defaultMode: 0400, sources: [\
     {serviceAccountToken: {path: token, expirationSeconds: 3607}}, \
@@ -30,15 +33,18 @@ pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
     {
         return Some(finding);
     }
-    if is_restricted_by_kubelet(spec) {
-        return None;
-    }
+    let is_root = may_be_root(spec, container);
+    let has_untrusted_workers =
+        is_root && may_switch_users(container) && target.settings.rollout == RolloutMode::Canary;
     let is_public = mode.unwrap_or(DEFAULT_MODE) & READABLE_BY_OTHERS != 0;
-    let is_canary = target.settings.rollout == RolloutMode::Canary;
-    let finding = match (is_public, may_be_root(spec, container)) {
-        (true, true) if is_canary && may_switch_users(container) => exposed(),
-        (false, false) => unreadable(),
-        _ => return None,
+    // The kubelet ignores the volume's mode, and gives the token to the Pod's group or to its only user.
+    let finding = match spec.security_context.as_ref().and_then(|it| it.fs_group) {
+        Some(group) if has_untrusted_workers && group != UNUSED_GROUP => exposed_to_group(group),
+        Some(_) => return None,
+        None if has_single_user(spec) => return None,
+        None if is_public && has_untrusted_workers => exposed(),
+        None if !is_public && !is_root => unreadable(),
+        None => return None,
     };
     Some(finding.with_key(subject.container_field("volumeMounts")))
 }
@@ -51,6 +57,20 @@ fn exposed() -> Finding {
         "otherwise, mount a token that only root can read, with these entries in the container and the Pod:",
         &format!("volumeMounts: [{{name: token, mountPath: {TOKEN_PATH}, readOnly: true}}]"),
         ROOT_ONLY_VOLUME,
+    ])
+}
+
+fn exposed_to_group(group: i64) -> Finding {
+    let text = format!(
+        "the container may run as root, and fsGroup lets group {group} read the token; with the canary, a worker in \
+         that group could then choose the configuration that root loads in new Pods"
+    );
+    Finding::new(Rule::ReadableToken, text).with_suggestion(&[
+        "start the container as the workers' user, with runAsUser in the Pod's securityContext"
+            .to_owned(),
+        format!(
+            "or, if the workers do not need that group for a volume, set fsGroup: {UNUSED_GROUP}"
+        ),
     ])
 }
 
@@ -79,8 +99,8 @@ fn token_mode(volume: &Volume) -> Option<i32> {
     has_token.then(|| projected.default_mode.unwrap_or(DEFAULT_MODE))
 }
 
-/// Returns whether the kubelet ignores the volume's mode, and gives the token to the Pod's group or to its only user.
-fn is_restricted_by_kubelet(spec: &PodSpec) -> bool {
+/// Returns whether all containers specify the same user.
+fn has_single_user(spec: &PodSpec) -> bool {
     let containers = spec
         .init_containers
         .iter()
@@ -88,9 +108,7 @@ fn is_restricted_by_kubelet(spec: &PodSpec) -> bool {
         .chain(&spec.containers);
     let mut users = containers.map(|container| user(spec, container));
     let first = users.next().flatten();
-    let context = spec.security_context.as_ref();
-    context.is_some_and(|it| it.fs_group.is_some())
-        || (first.is_some() && users.all(|user| user == first))
+    first.is_some() && users.all(|user| user == first)
 }
 
 fn user(spec: &PodSpec, container: &Container) -> Option<i64> {

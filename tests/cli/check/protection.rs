@@ -321,6 +321,10 @@ fn root_canary_must_hide_token_from_workers() {
     // The kubelet restricts the token if the Pod has a group, or if all containers have the same user.
     assert_findings(&canary_pod("securityContext: {fsGroup: 9631}"), &[]);
     assert_findings(&as_root(&canary_pod("")), &[]);
+    // A group for a volume is usually that of the workers.
+    assert_findings(&canary_pod("securityContext: {fsGroup: 33}"), &exposed);
+    let as_worker = "securityContext: {fsGroup: 33, runAsUser: 33}";
+    assert_findings(&canary_pod(as_worker), &[]);
     for context in [
         "runAsUser: 1",
         "runAsNonRoot: true",
