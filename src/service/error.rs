@@ -31,7 +31,7 @@ pub enum DiskError {
     #[error("{0}")]
     Link(String),
     /// A link that existed cannot be recreated.
-    #[error("cannot restore the link {}, because another process has changed that path", .0.display())]
+    #[error("cannot restore the link {}, because another process has changed that path; replace the Pod, which may be compromised", .0.display())]
     LostLink(std::path::PathBuf),
     /// A hook cannot be started.
     #[error("cannot start hook {name}: {cause}")]

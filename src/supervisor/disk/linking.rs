@@ -7,7 +7,7 @@ use std::path::Path;
 use kubesup_os::files::Links;
 use kubesup_service::DiskError;
 use kubesup_settings::Settings;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use super::Disk;
 use crate::Host;
@@ -81,9 +81,9 @@ impl Disk {
                 Ok(())
             }
             Err(errors) => {
-                // The cause can quote a path that the other process chose, so only the log has it.
+                // The cause can suggest a path that the other process chose, which the user must not follow.
                 for error in &errors {
-                    warn!(%error, "cannot restore link");
+                    debug!(%error, "cannot restore link");
                 }
                 let path = errors.into_iter().next().map(|error| error.path);
                 Err(DiskError::LostLink(path.unwrap_or_default()))
