@@ -123,6 +123,7 @@ fn too_many_members(target: &Target<'_>) -> Option<Finding> {
             .with_suggestion(&[
                 "split the workload into smaller ones, each with its own Service",
                 "or kubesup.dev/rollout: parallel, with which all Pods apply an edit together",
+                "after that change, replace the Role with the output of kubesup rbac, and stop using kubesup rollout",
             ]),
     )
 }

@@ -153,3 +153,23 @@ fn oom_killed_canary_names_cause_unless_status_is_stale() {
         assert_eq!(status.contains("it was OOM-killed"), is_current, "{status}");
     }
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_explains_that_parallel_rollout_has_no_result() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/rollout"] = json!("parallel");
+    group.add(0);
+    group.expect_status("yes");
+    let server = group.forwarding_server();
+    let arguments = [
+        "rollout",
+        "status",
+        "deployment/demo",
+        "--wait",
+        "--timeout",
+        "1m",
+    ];
+    let outcome = group.run_with(&server.kubeconfig(), &arguments);
+    assert_outcome(&outcome, 2, "demo-0 does not set rollout to canary");
+}

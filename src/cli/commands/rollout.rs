@@ -182,7 +182,7 @@ async fn poll(
                         .filter(|it| it.0 == pod)
                         .map_or_else(Instant::now, |it| it.1);
                     if since.elapsed() >= SILENCE_TIMEOUT {
-                        Box::pin(group.explain_silence(pod)).await?;
+                        Box::pin(group.explain_silence(pod, &report.owner)).await?;
                         since = Instant::now();
                     }
                     silent = Some((pod.to_owned(), since));

@@ -375,11 +375,22 @@ impl<'a> SelectedGroup<'a> {
     }
 
     /// Fails with the reason why a ready Pod takes no part in the rollout, if the Pod reports one.
-    pub(super) async fn explain_silence(&self, pod: &str) -> Result<(), Failure> {
+    pub(super) async fn explain_silence(&self, pod: &str, owner: &Owner) -> Result<(), Failure> {
         let Some(status) = self.status(pod).await else {
             return Ok(());
         };
         let Some(rollout) = status.rollout else {
+            // During a change to the canary, only the old Pods lack it.
+            if owner
+                .settings()
+                .is_some_and(|it| it.rollout_state_name().is_none())
+            {
+                return Err(Failure::Query(format!(
+                    "cannot wait for the rollout: {} does not set rollout to canary; use kubectl rollout status \
+                     and kubesup status instead",
+                    printable::line(pod)
+                )));
+            }
             return Ok(());
         };
         let mut causes = rollout.errors;
