@@ -194,8 +194,12 @@ impl Wait {
             Wait::Drain(..) => {
                 Some("set kubesup.dev/shutdown-timeout, or deliver such edits with a release")
             }
-            Wait::Replicas { .. } => Some("check the workload's Events"),
-            Wait::Unavailable(_) => Some("check the Pod's log, and fix or delete the Pod"),
+            Wait::Replicas { .. } => Some(
+                "check the workload's Events and the nodes; missing Pods can also delay an edit that needs a restart",
+            ),
+            Wait::Unavailable(_) => Some(
+                "check the Pod's log, and fix or delete the Pod; it can also delay an edit that needs a restart",
+            ),
             _ => Some("run kubesup status, and check the logs and the Events of the Pods"),
         }
     }

@@ -196,3 +196,19 @@ fn exit_and_reload_roll_back_without_waiting() {
     world.run(2);
     world.within(10, |it| it.all_run(Old));
 }
+
+#[test]
+fn dead_node_delays_restarts_only_if_it_exhausts_budget() {
+    for (budget, expected) in [(1, 0), (2, 2)] {
+        let mut world = World::new(Setup {
+            budget: Count(budget),
+            ..SLOW_START
+        });
+        world.lose_node_without_eviction(0);
+        world.run(60);
+        world.change(Change::Edit(New));
+        world.run(600);
+        let edited = world.working().filter(|pod| pod.loaded() == Some(New));
+        assert_eq!(edited.count(), expected, "{budget}");
+    }
+}
