@@ -83,18 +83,19 @@ fn local(package: &TestDir) -> Builder {
 fn start_and_redirect(package: &TestDir, flags: &[(&str, &str)]) -> (Directory, Kubesup) {
     let dir = Directory::new();
     let builder = dir.link(local(package), "app.conf");
-    // A check reads the file before the program does.
-    let readers = 1 + flags.iter().filter(|(name, _)| *name == "--check").count();
     let flags = flags.iter();
     let kubesup = flags
         .fold(builder, |builder, (name, value)| builder.flag(name, value))
         .start();
     kubesup.wait_ready();
+    // A check or a hook can read the file before the program does, so `loaded` does not show this.
+    let command = format!("/proc/{}/comm", kubesup.main_pid());
     wait_until(
         "the program has read its file",
-        || dir.loaded(),
-        |it| it.matches("hello").count() >= readers,
+        || fs::read_to_string(&command).expect("a process"),
+        |it| it == "sleep\n",
     );
+    assert!(dir.loaded().contains("hello"));
     dir.redirect();
     (dir, kubesup)
 }

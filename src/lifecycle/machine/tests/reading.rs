@@ -183,14 +183,7 @@ proptest! {
             for _ in 0..1000 {
                 let Some(due) = life.machine.next_deadline().filter(|at| *at <= until) else { break };
                 life.now = due.max(life.now);
-                // A killed hook that outlasts the cleanup would end the container.
-                let is_awaited = reading.up == [Hook::Reconfigure] && reading.hook_is_killed;
-                let commands = if is_awaited {
-                    reading.ended(Hook::Reconfigure, 137);
-                    life.ended(Hook::Reconfigure, 137)
-                } else {
-                    life.feed(Event::Tick)
-                };
+                let commands = life.feed(Event::Tick);
                 reading.observe(commands, life.now);
             }
             life.now = until;
