@@ -40,11 +40,10 @@ pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
     // The kubelet ignores the volume's mode, and gives the token to the Pod's group or to its only user.
     let finding = match spec.security_context.as_ref().and_then(|it| it.fs_group) {
         Some(group) if has_untrusted_workers && group != UNUSED_GROUP => exposed_to_group(group),
-        Some(_) => return None,
         None if has_single_user(spec) => return None,
         None if is_public && has_untrusted_workers => exposed(),
         None if !is_public && !is_root => unreadable(),
-        None => return None,
+        _ => return None,
     };
     Some(finding.with_key(subject.container_field("volumeMounts")))
 }
