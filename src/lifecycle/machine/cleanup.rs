@@ -22,8 +22,8 @@ const STRAY_GRACE: Duration = Duration::from_secs(5);
 const AFTER_KILL: Duration = Duration::from_millis(200);
 /// How long a restart waits for remaining processes after SIGKILL.
 ///
-/// A process that is blocked on a disk or file server for this long may never exit.
-/// At the limit, kubesup exits, because that process could change the files that a new program reads.
+/// By then, the cleanup no longer counts a killed process that is blocked in the kernel.
+/// At the limit, kubesup exits, because a process that has evaded the signal could change the files that a new program reads.
 const RESTART_KILL_WAIT: Duration = Duration::from_secs(10);
 /// The minimum grace period for remaining processes, even if the program used up its own.
 ///
@@ -49,6 +49,8 @@ pub(super) struct Cleanup {
     killed: bool,
     /// Whether the program exited on its own with status 0, and so may have daemonized.
     daemon: bool,
+    /// Whether no process remains, except for killed hooks that are blocked in the kernel.
+    awaits_only_hooks: bool,
 }
 
 impl Lifecycle {
@@ -81,6 +83,7 @@ impl Lifecycle {
             },
             killed,
             daemon: false,
+            awaits_only_hooks: false,
         };
         self.request_cleanup(cleanup, then, commands);
     }
@@ -189,6 +192,9 @@ impl Lifecycle {
     /// Finishes the cleanup, unless killed hooks have yet to exit. Their exit triggers another cleanup.
     pub(super) fn on_cleaned_up(&mut self, now: Now, commands: &mut Vec<Command>) {
         let is_waiting = self.jobs.values().any(|job| job.abandoned);
+        if let RunState::CleaningUp(_, cleanup) = &mut self.state {
+            cleanup.awaits_only_hooks = is_waiting;
+        }
         if let RunState::CleaningUp(then, cleanup) = self.state
             && !is_waiting
         {
@@ -206,6 +212,9 @@ impl Lifecycle {
         let RunState::CleaningUp(then, cleanup) = self.state else {
             return;
         };
+        if cleanup.killed && cleanup.awaits_only_hooks {
+            return self.finish_cleanup(then, cleanup.after, now, commands);
+        }
         if cleanup.killed {
             commands.push(Command::Notify(Notice::RemainingUnkillable));
             let then = match then {

@@ -53,6 +53,12 @@ const DELAY_FACTOR: u32 = 4;
 /// Remaining processes may fork, and the new processes also need the signal.
 const RESCAN_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How long a cleanup waits for processes that have received `SIGKILL`.
+///
+/// Such a process is blocked in the kernel, for example on a frozen volume, and never runs its own code again. It would
+/// also keep the container from ending. The lifecycle gives up on a cleanup two seconds later.
+const BLOCKED_TIMEOUT: Duration = Duration::from_secs(8);
+
 /// The signal and the targets of a process cleanup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CleanupSpec {
@@ -74,6 +80,8 @@ pub struct ProcessCleanup {
     spec: CleanupSpec,
     work: Work,
     signaled: BTreeSet<(i32, u64)>,
+    /// When the processes that have the signal no longer count. `None` unless each of them has received `SIGKILL`.
+    blocked_at: Option<Instant>,
     began: Instant,
     passes: u32,
     empty: u32,
@@ -119,6 +127,7 @@ impl ProcessCleanup {
     /// Creates a cleanup that has not scanned yet.
     pub fn new(spec: CleanupSpec) -> ProcessCleanup {
         ProcessCleanup {
+            blocked_at: (spec.signal == KILL).then(|| Instant::now() + BLOCKED_TIMEOUT),
             spec,
             work: Work::Idle,
             signaled: BTreeSet::new(),
@@ -136,6 +145,7 @@ impl ProcessCleanup {
     pub fn rescan(self, spec: &CleanupSpec) -> Option<ProcessCleanup> {
         (spec.signal == self.spec.signal).then(|| ProcessCleanup {
             signaled: self.signaled,
+            blocked_at: self.blocked_at,
             ..ProcessCleanup::new(spec.clone())
         })
     }
@@ -177,9 +187,10 @@ impl ProcessCleanup {
                     if !tree.has(own_pid()) {
                         return self.scan_failed();
                     }
-                    let remaining = tree.descendants(own_pid(), |process| {
+                    let mut remaining = tree.descendants(own_pid(), |process| {
                         self.is_excluded(process, background, &tree)
                     });
+                    self.skip_blocked(&mut remaining);
                     if remaining.is_empty() {
                         self.work = Work::Idle;
                         self.empty += 1;
@@ -217,6 +228,7 @@ impl ProcessCleanup {
                         }
                         if sent == Sent::Denied {
                             self.denied += 1;
+                            self.blocked_at = None;
                         }
                     }
                     let remaining = std::mem::take(remaining);
@@ -227,6 +239,24 @@ impl ProcessCleanup {
             if units == 0 {
                 return CleanupStep::InProgress;
             }
+        }
+    }
+
+    /// Removes the processes that have outlasted their `SIGKILL` for [`BLOCKED_TIMEOUT`].
+    fn skip_blocked(&self, remaining: &mut Vec<Process>) {
+        if self.blocked_at.is_none_or(|at| Instant::now() < at) {
+            return;
+        }
+        let count = remaining.len();
+        remaining.retain(|process| {
+            !self.spec.killed.contains(&process.group)
+                && !self.signaled.contains(&(process.pid, process.started))
+        });
+        if remaining.is_empty() && count > 0 && self.empty == 0 {
+            warn!(
+                count,
+                "some processes are still running after SIGKILL, continuing without waiting"
+            );
         }
     }
 
