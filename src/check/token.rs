@@ -17,6 +17,7 @@ const READABLE_BY_OTHERS: i32 = 0o004;
 
 /// The `fsGroup` of `kubesup init` and the Helm chart, to which no image's workers belong.
 const UNUSED_GROUP: i64 = 9631;
+const ROOT_GROUP: i64 = 0;
 
 /// The volume of `kubesup init`, on one line.
 const ROOT_ONLY_VOLUME: &str = "volumes: [{name: token, projected: {defaultMode: 0400, sources: [\
@@ -39,7 +40,9 @@ pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
     let is_public = mode.unwrap_or(DEFAULT_MODE) & READABLE_BY_OTHERS != 0;
     // The kubelet ignores the volume's mode, and gives the token to the Pod's group or to its only user.
     let finding = match spec.security_context.as_ref().and_then(|it| it.fs_group) {
-        Some(group) if has_untrusted_workers && group != UNUSED_GROUP => exposed_to_group(group),
+        Some(group) if has_untrusted_workers && ![ROOT_GROUP, UNUSED_GROUP].contains(&group) => {
+            exposed_to_group(group)
+        }
         None if has_single_user(spec) => return None,
         None if is_public && has_untrusted_workers => exposed(),
         None if !is_public && !is_root => unreadable(),
