@@ -157,7 +157,7 @@ impl Coordinator {
         self.schedule.send_modify(change);
     }
 
-    /// Waits until `due`, and then for a turn. Returns early if there is no outage.
+    /// Waits until `due`, and then until this watch may retry. Returns early if there is no outage.
     async fn wait(&self, due: Instant) {
         let mut changes = self.schedule.subscribe();
         tokio::select! {

@@ -21,7 +21,7 @@ pub struct ExitCause {
     pub signal: Option<i32>,
     /// The OOM kills that occurred while the process ran.
     pub out_of_memory: Option<OutOfMemory>,
-    /// Whether the job was not started, because another process has damaged the container. A start is not retried.
+    /// Whether the job was not started, because another process has damaged the container. kubesup then exits.
     pub needs_new_container: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Tests that a worker cannot influence the next start or reload of its program, which may run as root.
+//! Tests that a worker cannot influence a restart or a reload of its program, which may run as root.
 //!
 //! The test acts as the worker: it redirects the directory of the link to its own file.
 

@@ -405,10 +405,11 @@ impl Verifier {
         let loaded = self.loaded.map(|it| it.at).filter(|at| now < *at);
         let is_waiting = self.state == ProgramState::Healthy && !self.awaits_check;
         let window_end = self.window_end.filter(|_| is_waiting);
-        let deadline = self
-            .deadline
-            .and_then(Deadline::at)
-            .filter(|_| self.health_error.is_none());
+        let deadline = if self.health_error.is_none() {
+            self.deadline.and_then(Deadline::at)
+        } else {
+            None
+        };
         let warning = self.warning.deadline.filter(|at| now < *at);
         [loaded, window_end, deadline, warning]
             .into_iter()

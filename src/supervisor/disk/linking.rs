@@ -1,4 +1,4 @@
-//! Creates the symlinks to the service's files, and restores them before each start, reload and check in place.
+//! Creates the symlinks to the service's files, and restores them before the program starts, reloads or is checked.
 //!
 //! A program that starts as root must not read a file that one of its workers has put in place of a link.
 
