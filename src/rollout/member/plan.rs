@@ -498,8 +498,14 @@ impl Member {
     /// Returns whether this member no longer needs its slot.
     fn is_finished(&self, group: &Group, slot: Slot, now: Duration) -> bool {
         if self.is_broken_by_secret(group, self.row().copied()) {
+            if self.local.wants_restart {
+                return false;
+            }
             // The floor stops the other members, and the slot would also delay their rollbacks and restarts.
-            return !self.local.wants_restart;
+            // However, an edit that is not on disk yet may still turn out to need a restart.
+            if self.written() == self.attempted() {
+                return true;
+            }
         }
         let can_be_harmed = self.worked_before_slot() || !self.is_down();
         if (can_be_harmed && self.local.secrets == SecretProgress::Loading)

@@ -543,3 +543,18 @@ fn forgery_outlasts_unobserved_edit() {
     assert_eq!(world.violation(), None);
     assert!(world.all_run(Old));
 }
+
+#[test]
+fn pod_broken_by_secret_keeps_slot_while_edit_is_checked() {
+    let mut world = World::new(Setup {
+        reload: Reload::Restart,
+        latency: Duration::from_millis(50),
+        check_time: Duration::from_millis(30),
+        ..BASE
+    });
+    world.change(Change::BadSecret);
+    world.within(60, |it| it.working().count() == 2);
+    world.run(60);
+    world.change(Change::Edit(New));
+    world.within(10, |it| it.log.selectors(New).len() == 1);
+}
