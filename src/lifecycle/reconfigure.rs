@@ -98,6 +98,12 @@ impl ReloadState {
         self.last.as_ref().is_some_and(|error| error.hook == hook)
     }
 
+    /// Returns whether the last reload failed because the program did not confirm it.
+    pub(super) fn was_refused(&self) -> bool {
+        let last = self.last.as_ref();
+        last.is_some_and(ReloadError::is_confirmation_timeout)
+    }
+
     /// Resets the backoff after a new render.
     pub(super) fn reset_backoff(&mut self) {
         self.attempts = 0;

@@ -49,8 +49,8 @@ impl Lifecycle {
         now: Now,
         commands: &mut Vec<Command>,
     ) {
-        // The comparison is repeated when the running hook exits.
-        if self.is_reloading() {
+        // The comparison is repeated when the running hook exits, or the rollback is on disk.
+        if self.is_reloading() || self.reload_awaits_rollback() {
             return;
         }
         let mut due = self.due_hooks(&files);
@@ -74,6 +74,12 @@ impl Lifecycle {
         self.hook_begins();
         let timeout = self.policy.settings.reconfigure_timeout;
         self.begin(hook, Some(now.mono + timeout), now, commands);
+    }
+
+    /// Returns whether the files on disk have an edit that the program has refused, and a rollback is about to replace
+    /// them. Another reload of that edit would delay the rollback by `reconfigure-timeout`.
+    pub(super) fn reload_awaits_rollback(&self) -> bool {
+        self.verification.is_rolling_back && self.reconfigure.was_refused() && !self.is_urgent
     }
 
     /// Returns the files of the running reload, by path relative to the service directory.

@@ -17,6 +17,9 @@ impl Lifecycle {
         {
             process.checks.hasten(now.mono);
         }
+        if self.reload_awaits_rollback() && !verification.is_rolling_back {
+            self.reconfigure.retry_at = Some(now.mono);
+        }
         self.verification = verification;
     }
 

@@ -1,9 +1,12 @@
 //! Tests rollouts to programs that reload after a signal or watch their files, with and without `reconfigure-confirm`.
 
+use std::time::Duration;
+
 use kubesup_rollout::MaxUnavailable::Count;
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Unconfirmed};
 
 use super::programs::{QUICK, finish};
+use crate::secs;
 use crate::world::Edit::{New, Old, Rejected, StartOnly};
 use crate::world::{Change, Quirk, Reload, Setup, World};
 
@@ -146,4 +149,25 @@ fn health_restart_does_not_preempt_rollback() {
     assert!(is_waiting(&world));
     world.confirm_reload(2);
     world.within(10, |it| it.gate() == Failed);
+}
+
+#[test]
+fn endpoints_that_arrive_with_refusal_do_not_delay_rollback() {
+    for lead in (0..2500).step_by(250).map(Duration::from_millis) {
+        let mut world = World::new(Setup {
+            has_binds: true,
+            // The program reads its files before the rollback has replaced them.
+            write_time: secs(1),
+            ..CONFIRMED[0]
+        });
+        world.change(Change::Edit(StartOnly));
+        world.within(20, |it| it.log.count("gets a reload request") == 1);
+        world.advance(secs(30).saturating_sub(lead), |_| false);
+        world.replace_backends();
+        world.within(8, |it| {
+            let mut programs = it.pods.iter().filter_map(|pod| pod.program());
+            programs.all(|program| program.backends == Some(1))
+        });
+        finish(&mut world, Failed, Old);
+    }
 }
