@@ -283,6 +283,11 @@ def tolerated_probe_failure(trial: Trial) -> None:
     """The health check takes the period and the threshold of the chart's probe, and tolerates the same failure."""
     if trial.way is Way.KUBESUP:
         trial.install(settings={"health-check-interval": "5s", "health-check-threshold": "5"})
+        # The check runs more often during the stability window, so the threshold tolerates only a shorter failure.
+        trial.wait_until(
+            "every Pod has passed its stability window",
+            lambda: all(re.search(r"(?m)^stable +revision", trial.status(pod)) for pod in trial.pods()),
+        )
     else:
         trial.install(container={"readinessProbe": {"periodSeconds": 5, "failureThreshold": 5}})
     for pod in trial.pods():
