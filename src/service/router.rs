@@ -161,8 +161,7 @@ impl Service {
         self.feed(Event::Election(self.leadership.progress(self.clocks)));
         let has_configured = self.configure(configuration::Input::Tick);
         let has_granted = self.advance_rollout();
-        let verification = self.configuration.verification(&self.facts());
-        self.feed(Event::Verification(verification));
+        self.report_verification();
         // The configuration must follow a new grant before the program restarts.
         has_granted || self.gate_restart() || self.resume_control_requests() || has_configured
     }

@@ -37,6 +37,12 @@ impl Service {
         has_outputs
     }
 
+    /// Tells the lifecycle how the verification of the current revision affects it.
+    pub(super) fn report_verification(&mut self) {
+        let verification = self.configuration.verification(&self.facts());
+        self.feed(Event::Verification(verification));
+    }
+
     fn route(&mut self, output: configuration::Output) {
         use configuration::Output as From;
         let now = self.clocks.lifecycle;
@@ -81,6 +87,8 @@ impl Service {
             From::LeaderChanged => self.restart_gate.leader_changed(),
             From::CurrentChanged => self.follow_current_configuration(),
             From::Deliver(delivery) => {
+                // These files may complete a rollback, whose reload must begin before the next edit is validated.
+                self.report_verification();
                 let change = self.recorder.pending_change();
                 self.feed(Event::Delivered { delivery, change });
             }
