@@ -135,7 +135,7 @@ pub use kubesup_settings::MaxUnavailable;
 pub use member::Member;
 pub use message::{
     AttemptProgress, AttemptSpec, Cause, Edits, Event, Grant, Handover, Input, Local, MemberConfig,
-    MemberHealth, Output, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,
+    MemberHealth, Output, Promotion, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,
 };
 pub use patch::Patch;
 pub use revision::{

@@ -6,7 +6,10 @@
 //! | `choose` | Which revision the service uses. |
 //! | `copies` | Which revision replaces a failed revision. |
 //! | `retry` | When a failed revision gets another attempt. |
-//! | `secrets` | When a Secret may be loaded. |
+//! | `turn` | Whether the group's stage lets this member change its revision. |
+//! | `slot` | When the member takes, keeps and frees its slot, and when it needs none. |
+//! | `secrets` | Whether a Secret has harmed the group. |
+//! | `stable` | When the target becomes stable. |
 //! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
@@ -19,36 +22,30 @@ mod report;
 mod requests;
 mod retry;
 mod secrets;
+mod slot;
+mod stable;
 mod state;
+mod timer;
+mod turn;
 
 use std::time::Duration;
 
 use self::choose::Decision;
 use self::copies::Copies;
 use self::retry::Retries;
+use self::slot::{Disruption, Need};
 use self::state::{
-    Attempt, Baseline, ContainerHistory, MemberState, PodMilestone, Readiness, ReturnRestart,
+    Attempt, ContainerHistory, MemberState, PodMilestone, PriorHealth, Readiness, ReturnRestart,
 };
+use self::timer::{is_due, track};
 use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event,
     Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Outcome, Output,
-    Owner, Problem, Role, RolloutPhase, Row, Scope, SecretProgress, Slot, Stage, Summary,
-    TemplateId, Update, Workload,
+    Owner, Problem, Promotion, Role, RolloutPhase, Row, Scope, SecretProgress, Summary, TemplateId,
+    Update, Workload,
 };
-
-/// The delay between an edit and its first slot.
-/// Helm and kubectl apply the ConfigMaps of a release before its workload.
-const RELEASE_DELAY: Duration = Duration::from_secs(5);
-
-/// How long the first start waits for the workload, which shows whether the latest revision belongs to this Pod.
-/// The watch of the workload starts together with the watch of the state.
-const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// How long a member keeps a reload slot while it waits for a restart that the group cannot afford.
-/// If the program has reloaded instead, it has passed a health check by then.
-const CHECK_DELAY: Duration = Duration::from_secs(3);
 
 /// How long the previous program stops before the member records that in its row.
 /// Most programs exit sooner, and their restarts need no additional writes.
@@ -71,7 +68,7 @@ pub struct Member {
     state: MemberState,
     /// The last result of [`Member::choose`]. Its change has become the attempt in `state`.
     decision: Decision,
-    baseline: Baseline,
+    disruption: Disruption,
     copies: Copies,
     /// The last revision with which the program of this Pod could not start.
     failed_start: Option<ConfigMapRevisionId>,
@@ -82,8 +79,6 @@ pub struct Member {
     retries: Retries,
     /// A revision that this member could not apply, because its restart would have left too few members available.
     needs_restart: Option<ConfigMapRevisionId>,
-    /// Whether the planned restart or the Secret may proceed without a slot.
-    is_overdue: bool,
     /// Whether a promotion has failed with the current revision and Secrets, and no member has been promoted since.
     has_failed_promotion: bool,
     since: Since,
@@ -96,12 +91,6 @@ struct Since {
     latest: Duration,
     /// The watch of the state works, so this member probably knows whether it is available.
     live: Option<Duration>,
-    /// A change to the Secrets is waiting or loading.
-    secrets: Option<Duration>,
-    /// This member holds a slot for its current change.
-    slot: Option<Duration>,
-    /// A planned restart is waiting.
-    restart: Option<Duration>,
     /// The previous program is draining or stopping for a planned restart.
     drain: Option<Duration>,
     /// This member is down and waits for a slot to roll back, although another member works without the edit.
@@ -110,11 +99,6 @@ struct Since {
     promoted: Option<Duration>,
     /// Every available member has this target.
     spread: Option<(ConfigMapRevisionId, Duration)>,
-}
-
-/// Records when a condition began, or that it has ended.
-fn track(since: &mut Option<Duration>, holds: bool, now: Duration) {
-    *since = holds.then(|| since.unwrap_or(now));
 }
 
 impl Member {
@@ -144,14 +128,13 @@ impl Member {
                 edits,
                 ..Decision::default()
             },
-            baseline: Baseline::Unhealthy,
+            disruption: Disruption::default(),
             copies: Copies::new(own_copy),
             failed_start: handover.unproven_start,
             interrupted,
             failed: None,
             retries: Retries::after(handover),
             needs_restart: None,
-            is_overdue: false,
             has_failed_promotion: false,
             since: Since::default(),
         }
@@ -181,8 +164,7 @@ impl Member {
             }
             self.track_conditions(now);
         }
-        if self.slot_deadline().is_some_and(|at| at <= now) {
-            self.is_overdue = true;
+        if self.disruption.time_out(&self.facts(), now) {
             events.push(Event::SlotTimeout);
         }
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
@@ -204,8 +186,10 @@ impl Member {
     /// Returns the decisions that the service must follow.
     pub fn grant(&self) -> Grant {
         let phase = self.group().map(Group::phase);
-        let is_new_leader =
-            self.local.leader && self.row().is_some_and(|row| row.role != Some(Role::Leader));
+        let is_new_leader = self.local.leader
+            && self
+                .row()
+                .is_some_and(|row| row.role != Some(Role::VerifiedLeader));
         Grant {
             attempt: self.attempt_spec().cloned(),
             edits: self.decision.edits,
@@ -214,7 +198,7 @@ impl Member {
             stable: self.group().map(|group| group.stable),
             may_return: self.attempted().is_some_and(|it| self.can_return_from(it)),
             checks_often: phase == Some(RolloutPhase::Progressing)
-                || self.since.slot.is_some()
+                || self.disruption.holds_slot()
                 || is_new_leader,
         }
     }
@@ -282,49 +266,37 @@ impl Member {
 
     /// Returns whether the planned restart in [`Local::wants_restart`] may begin.
     pub fn may_restart(&self) -> bool {
-        if !self.local.wants_restart {
-            return false;
-        }
-        self.slot().and_then(|row| row.slot) == Some(Slot::Restart) || !self.restart_needs_slot()
+        self.local.wants_restart && self.permits(Need::Restart)
+    }
+
+    /// Returns whether the change in [`SecretProgress::Waiting`] may be loaded.
+    pub fn admits_secrets(&self) -> bool {
+        self.local.secrets == SecretProgress::Waiting && self.permits(Need::Secrets)
     }
 
     /// Returns the next time after `now` at which the member needs an [`Input::Tick`].
     pub fn next_deadline(&self, now: Duration) -> Option<Duration> {
-        let (since, settings) = (self.since, self.config.settings);
-        let after = |start: Option<Duration>, delay| start?.checked_add(delay);
-        let attempt = self.state.attempt();
-        let unfinished = attempt.filter(|attempt| !attempt.has_worked());
-        if self.is_alone() {
-            let timeout = after(unfinished.map(|attempt| attempt.since), settings.timeout);
-            let timers = [timeout, self.retry_deadline(), self.expiry()];
-            return timers.into_iter().flatten().filter(|at| *at > now).min();
-        }
-        let timers = [
-            Some(since.latest + RELEASE_DELAY),
-            after(self.ready_since(), self.min_ready()),
-            after(since.slot, settings.stability_window),
-            after(since.promoted, settings.stability_window),
-            after(since.restart, settings.timeout),
-            after(since.spread.map(|(_, at)| at), settings.stability_window),
-            after(unfinished.map(|attempt| attempt.since), settings.timeout),
-            Some(since.latest + WORKLOAD_TIMEOUT),
-            after(self.ready_since(), settings.stability_window),
-            after(since.live, settings.stability_window),
-            after(since.secrets, RELEASE_DELAY),
-            after(since.secrets, settings.timeout),
-            self.readiness_deadline(),
-            after(unfinished.map(|attempt| attempt.since), CHECK_DELAY),
-            self.long_drain_at(),
-            after(since.left_behind, settings.stability_window),
-            self.slot_deadline(),
-            self.retry_deadline(),
+        let mut deadlines = vec![
+            self.verdict_at(),
+            self.retry_at(),
+            self.failure_expires_at(),
         ];
-        let timers = timers.into_iter().flatten();
-        timers
-            .chain(self.client.deadlines())
-            .chain(self.roster.deadlines())
-            .filter(|deadline| *deadline > now)
-            .min()
+        if !self.is_alone() {
+            deadlines.extend([
+                Some(self.edit_due_at()),
+                Some(self.workload_timeout_at()),
+                self.unready_fails_at(),
+                self.window_ends_at(),
+                self.leader_verified_at(),
+                self.last_window_ends_at(),
+                self.long_drain_at(),
+                self.left_behind_at(),
+            ]);
+            deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));
+            deadlines.extend(self.client.deadlines().map(Some));
+            deadlines.extend(self.roster.deadlines().map(Some));
+        }
+        deadlines.into_iter().flatten().filter(|at| *at > now).min()
     }
 
     /// Describes the last known state of the rollout, and this member's problems.
@@ -429,37 +401,26 @@ impl Member {
             self.history = ContainerHistory::New;
         }
         self.track_retries(now);
-        let is_leading = self.local.role == Some(Role::Leader)
+        let is_leading = self.local.promotion == Some(Promotion::Promoted)
             && self.state.attempt().is_some_and(Attempt::has_worked);
         track(&mut self.since.promoted, is_leading, now);
         self.has_failed_promotion &= !self.has_promoted_peer() && !self.has_led_for_window(now);
-        track(
-            &mut self.since.secrets,
-            self.local.secrets != SecretProgress::Settled,
-            now,
-        );
-
-        let has_slot = self.row().is_some_and(|row| row.slot.is_some());
-        // The edit that a member is trying may be the reason why it is down.
-        if has_slot && self.since.slot.is_none() && !(self.is_down() && self.can_fail_target()) {
-            self.baseline = self.next_baseline();
-        }
-        // A Secret or a restart can reuse the slot with which the member has recovered.
-        if has_slot && (self.admits_secrets() || self.may_restart()) && !self.is_down() {
-            self.baseline = Baseline::Working;
-        }
-        track(&mut self.since.slot, has_slot, now);
-        if !self.local.wants_restart && self.local.secrets == SecretProgress::Settled {
-            self.is_overdue = false;
-        }
-        track(&mut self.since.restart, self.local.wants_restart, now);
-        let is_left_behind =
-            self.state.returns_with_slot() && self.is_down() && self.has_repaired_peer();
+        self.track_slot(now);
+        let is_left_behind = self.state.returning() == Some(ReturnRestart::WithSlot)
+            && self.is_down()
+            && self.has_repaired_peer();
         track(&mut self.since.left_behind, is_left_behind, now);
-        self.since.spread = match (self.spread_target(), self.since.spread) {
-            (Some(target), Some((previous, at))) if target == previous => Some((target, at)),
-            (target, _) => target.map(|target| (target, now)),
-        };
+        self.track_last_window(now);
+    }
+
+    fn track_slot(&mut self, now: Duration) {
+        self.disruption.track(&self.facts(), now);
+        // The member can recover between the beginning of its attempt and the restart that applies the revision.
+        if self.disruption.protects_working_member()
+            && let Some(attempt) = self.state.attempt_mut()
+        {
+            attempt.prior_health = PriorHealth::Working;
+        }
     }
 
     /// Follows the end of the previous program. The time limits of an attempt begin when that program has exited.
@@ -516,11 +477,7 @@ impl Member {
 
     /// Makes the transitions that keep the attempted revision.
     fn settle(&mut self, now: Duration) {
-        let window = self.config.settings.stability_window;
-        let is_left_behind = self
-            .since
-            .left_behind
-            .is_some_and(|at| at.saturating_add(window) <= now);
+        let is_left_behind = is_due(self.left_behind_at(), now);
         let is_new = self.history == ContainerHistory::New;
         let is_own_copy = self.attempted() == self.own_copy().map(ConfigMapRevision::id);
         let is_lifted =
@@ -528,10 +485,10 @@ impl Member {
         let awaits_reload = !self.is_first_attempt() && self.cause().is_none();
         self.state = match std::mem::take(&mut self.state) {
             // The program has become healthy with its previous revision, so it tests this one.
-            MemberState::Starting(attempt)
+            MemberState::Starting(mut attempt)
                 if !is_new && awaits_reload && attempt.in_use_since.is_none() =>
             {
-                self.baseline = Baseline::Working;
+                attempt.prior_health = PriorHealth::Working;
                 let written = self.local.written.clone();
                 let previous = written.filter(|it| it.id() != attempt.revision());
                 MemberState::Trying { attempt, previous }
@@ -556,14 +513,23 @@ impl Member {
         };
     }
 
+    /// Returns when a member that waits for a slot to restart for its return stops waiting.
+    fn left_behind_at(&self) -> Option<Duration> {
+        let window = self.config.settings.stability_window;
+        self.since.left_behind?.checked_add(window)
+    }
+
     /// Returns whether the program has been healthy for a stability window. In a group, the whole Pod must also have
     /// been ready for the last window.
     fn has_passed_window(&self, now: Duration) -> bool {
-        let window = self.config.settings.stability_window;
-        let has_lasted =
-            |since: Option<Duration>| since.is_some_and(|at| at.saturating_add(window) <= now);
-        let has_stayed_ready = has_lasted(self.ready_since()) && has_lasted(self.since.live);
-        self.progress() == Some(&AttemptProgress::Verified) && (self.is_alone() || has_stayed_ready)
+        self.progress() == Some(&AttemptProgress::Verified)
+            && (self.is_alone() || is_due(self.window_ends_at(), now))
+    }
+
+    /// Returns when the member has seen its Pod ready for a stability window.
+    fn window_ends_at(&self) -> Option<Duration> {
+        let since = self.ready_since()?.max(self.since.live?);
+        since.checked_add(self.config.settings.stability_window)
     }
 
     /// Returns the target if it waits for the user, because its release was undone.
@@ -573,74 +539,9 @@ impl Member {
         (is_waiting && self.is_undone()).then_some(group.target)
     }
 
-    /// Returns the target if it only has to pass the last stability window.
-    fn spread_target(&self) -> Option<ConfigMapRevisionId> {
-        let group = self.group()?;
-        let is_edit =
-            group.target != group.stable && !self.is_workload_updating() && !self.is_undone();
-        let is_open = match group.stage {
-            Stage::Proven => is_edit,
-            Stage::Promoted => true,
-            _ => false,
-        };
-        let has_spread = group.rows.iter().all(|(id, row)| {
-            let is_applying = row.slot.is_some() && !row.is_fallback;
-            !is_applying && (row.revision == group.target || !self.roster.is_available(*id))
-        });
-        (is_open && has_spread).then_some(group.target)
-    }
-
-    /// Returns whether a planned restart must wait for a slot.
-    fn restart_needs_slot(&self) -> bool {
-        let is_exempt = self.history == ContainerHistory::New
-            || self.is_overdue
-            || self.roster.get(self.config.id).is_none()
-            || (self.state.is_returning() && !self.state.returns_with_slot())
-            || self.group().is_some_and(|it| it.stage == Stage::Promoted)
-            || self.may_fix_without_slot();
-        !is_exempt
-    }
-
-    /// Returns whether the state can provide a slot.
-    fn can_claim(&self) -> bool {
-        let is_foreign = self.client.state().group.is_some() && self.group().is_none();
-        *self.client.watch() == Watch::Live
-            && self.client.error().is_none()
-            && !is_foreign
-            && !self.is_oversized()
-    }
-
     /// Returns whether the group is too large for edits. The additional Pods of a rolling update do not count.
     fn is_oversized(&self) -> bool {
         self.desired_replicas() > crate::MAX_MEMBERS
-    }
-
-    /// Returns the time at which a restart or a Secret proceeds without a slot, because the state cannot provide one.
-    /// Members time out one after another, because they usually start waiting together.
-    fn slot_deadline(&self) -> Option<Duration> {
-        let is_waiting = (self.local.wants_restart && !self.may_restart())
-            || (self.local.secrets == SecretProgress::Waiting
-                && !self.admits_secrets()
-                && !self.is_being_replaced());
-        if !is_waiting || self.can_claim() {
-            return None;
-        }
-        let settings = self.config.settings;
-        let delay = settings
-            .stability_window
-            .saturating_mul(self.rank(|_| true));
-        self.waiting_since()?
-            .checked_add(settings.timeout)?
-            .checked_add(delay)
-    }
-
-    /// Returns when the planned restart or the Secret began to wait.
-    fn waiting_since(&self) -> Option<Duration> {
-        self.since
-            .restart
-            .into_iter()
-            .chain(self.since.secrets)
-            .min()
     }
 
     fn latest(&self) -> Option<ConfigMapRevisionId> {
@@ -711,6 +612,12 @@ impl Member {
         self.group()?.rows.get(&self.config.id)
     }
 
+    fn other_rows<'a>(&self, group: &'a Group) -> impl Iterator<Item = &'a Row> {
+        let rows = group.rows.iter();
+        rows.filter(|(id, _)| **id != self.config.id)
+            .map(|(_, row)| row)
+    }
+
     /// Returns this member's row if the member may use its slot.
     fn slot(&self) -> Option<&Row> {
         if self.client.has_released() {
@@ -732,37 +639,22 @@ impl Member {
         self.local.health != MemberHealth::Healthy || !self.is_available()
     }
 
-    /// Returns whether the program is failing, or its Pod has never been available.
-    fn needs_fix(&self) -> bool {
-        let is_listed = self.roster.get(self.config.id).is_some();
-        self.local.health == MemberHealth::Failing
-            || (is_listed && self.history < ContainerHistory::Available)
-    }
-
-    /// Returns whether a change may be the fix that this member needs, and no slot is available for it.
-    fn may_fix_without_slot(&self) -> bool {
-        if self.group().is_none() && *self.client.watch() == Watch::Live {
-            // Only a member that has been available can create the group.
-            return self.needs_fix();
-        }
-        self.local.health == MemberHealth::Failing && !self.can_claim()
-    }
-
-    /// Returns whether this member holds a slot, and worked before the change that the slot is for.
-    fn worked_before_slot(&self) -> bool {
-        self.since.slot.is_some() && self.baseline == Baseline::Working
-    }
-
-    /// Returns the baseline of a change that begins now. A member that is down only for its previous change still works.
-    fn next_baseline(&self) -> Baseline {
-        let is_changing = self.worked_before_slot() && self.local.health != MemberHealth::Failing;
+    /// Returns the health before a change that begins now. A member that is down only for its previous change still works.
+    fn current_health(&self) -> PriorHealth {
+        let is_changing =
+            self.disruption.protects_working_member() && self.local.health != MemberHealth::Failing;
         if is_changing || !self.is_down() {
-            Baseline::Working
+            PriorHealth::Working
         } else if self.local.health == MemberHealth::Healthy {
-            Baseline::Unready
+            PriorHealth::Unready
         } else {
-            Baseline::Unhealthy
+            PriorHealth::Unhealthy
         }
+    }
+
+    /// Returns whether the need may proceed now, with this member's slot or without one.
+    fn permits(&self, need: Need) -> bool {
+        self.disruption.permits(need, &self.facts())
     }
 
     fn is_canary(&self, group: &Group) -> bool {
@@ -786,22 +678,8 @@ impl Member {
             .unfinished_update(self.group(), self.roster.peers())
     }
 
-    fn min_ready(&self) -> Duration {
-        self.workload().map_or(Duration::ZERO, |it| it.min_ready)
-    }
-
     fn desired_replicas(&self) -> usize {
         self.workload().map_or(self.roster.size(), |it| it.replicas)
-    }
-
-    /// Returns whether enough members stay available if this member restarts.
-    fn can_spare(&self, group: &Group) -> bool {
-        let remaining = self.roster.peers().iter().filter(|peer| {
-            let slot = group.rows.get(&peer.id).and_then(|row| row.slot);
-            peer.id != self.config.id && peer.is_available() && slot != Some(Slot::Restart)
-        });
-        let desired = self.desired_replicas();
-        self.is_down() || remaining.count() + group.budget(desired) >= desired
     }
 
     /// Returns whether another member of the newest Pod template is available without the target.

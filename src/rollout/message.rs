@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     CheckResult, ConfigMapRevision, ConfigMapRevisionId, Failure, Load, Owner, Patch, Peer, PodId,
-    Rejection, Role, RolloutError, RolloutSettings, RolloutState, SecretsId, StateError,
-    StoredCopyError, TemplateHash, TestResults, Wait,
+    Rejection, RolloutError, RolloutSettings, RolloutState, SecretsId, StateError, StoredCopyError,
+    TemplateHash, TestResults, Wait,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -126,10 +126,21 @@ pub struct Local {
     pub drain: Option<Duration>,
     /// Whether this member holds the Lease.
     pub leader: bool,
-    /// The program's role, if the group elects a leader.
-    pub role: Option<Role>,
+    /// The state of the program's promotion, if the group elects a leader.
+    pub promotion: Option<Promotion>,
     /// Whether this Pod is being deleted. A stop of only the container must not set this.
     pub terminating: bool,
+}
+
+/// The state of the program's promotion to the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Promotion {
+    /// The program is a follower, or its promotion has no result yet.
+    Unpromoted,
+    /// The program is promoted, and has passed a health check since.
+    Promoted,
+    /// The member's last term ended because its program did not work as the leader.
+    Failed,
 }
 
 /// The progress of a change to the Secrets or the watched files.
@@ -151,7 +162,7 @@ pub struct Grant {
     pub attempt: Option<AttemptSpec>,
     /// The edits that are granted before their attempt begins.
     pub edits: Edits,
-    /// The ConfigMaps that the member returns to after a failure, unless it has an unconfirmed copy.
+    /// The ConfigMaps that the member returns to after a failure, unless it has a reloaded copy.
     pub own_copy: Option<ConfigMapRevision>,
     /// The group's stable revision, which needs no more evidence.
     pub stable: Option<ConfigMapRevisionId>,

@@ -233,16 +233,17 @@ pub enum Load {
     Rejected(ConfigMapRevisionId),
 }
 
-/// A member's role in a group that elects a leader.
+/// The role that a member reports to a group that elects a leader. The member derives it from each
+/// [`Promotion`](crate::Promotion).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
     /// No other variant applies.
     Follower,
-    /// The program is promoted, and has passed a health check since. In a [`Row`], it has also led with the
-    /// row's revision for a stability window, and has passed its last check.
-    Leader,
-    /// The member's last term ended because its program did not work as the leader.
+    /// The program has led with the row's revision for a stability window, and has passed its last check.
+    #[serde(rename = "leader")]
+    VerifiedLeader,
+    /// A promotion has failed with the current revision and Secrets, and the group has had no verified leader since.
     FailedLeader,
 }
 
@@ -417,7 +418,7 @@ impl Group {
         is_available: impl Fn(PodId) -> bool,
     ) -> bool {
         let has_leader = self.rows.iter().any(|(id, row)| {
-            row.role == Some(Role::Leader) && row.revision == revision && is_available(*id)
+            row.role == Some(Role::VerifiedLeader) && row.revision == revision && is_available(*id)
         });
         !has_leader && self.rows.values().any(|row| row.role.is_some())
     }

@@ -376,7 +376,7 @@ impl Rollout {
                 .is_stopping_for_restart()
                 .then(|| facts.program.stop_timeout()),
             leader: facts.leadership.leader_term().is_some(),
-            role: facts.leadership.rollout_role(facts.program),
+            promotion: facts.leadership.promotion(facts.program),
             terminating: facts.observed.termination.is_some(),
         }
     }

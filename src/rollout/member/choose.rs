@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
-use super::{Attempt, ContainerHistory, Member, MemberState, ReturnRestart, WORKLOAD_TIMEOUT};
+use super::slot::Need;
+use super::{Attempt, ContainerHistory, Member, MemberState, ReturnRestart};
 use crate::client::Watch;
 use crate::{
     AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Group, MemberHealth,
-    Slot, Stage,
+    Stage,
 };
+
+/// How long the first start waits for the workload, which shows whether the latest revision belongs to this Pod.
+/// The watch of the workload starts together with the watch of the state.
+const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The reason for a change of the revision, which determines the next state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +59,8 @@ impl Member {
         let is_trying =
             self.is_witness() && self.attempted().is_some_and(|it| !self.has_copy_of(it));
         // The failed edit stays on disk for the first part of a return.
-        let caches_only_own_copy = !self.is_alone() && (is_trying || self.state.is_returning());
+        let caches_only_own_copy =
+            !self.is_alone() && (is_trying || self.state.returning().is_some());
         Decision {
             edits,
             caches_only_own_copy,
@@ -113,11 +119,11 @@ impl Member {
         if self.history == ContainerHistory::New {
             return self.start(now);
         }
-        // 4 and 5: every other change needs a slot, unless it may be a fix and the state cannot provide one.
+        // 4 and 5: every other change needs a slot or an exemption.
         let next = self.latest_or_fallback()?;
-        let may_attempt = self.has_slot_for(next.id())
-            || self.is_promoted(next.id())
-            || self.may_fix_without_slot();
+        if !self.permits(Need::Revision(next.id())) {
+            return None;
+        }
         // 6: a member that is down with a failed edit returns, even if its health checks have not reached the threshold.
         let is_harmed = self.is_witness()
             && self.is_down()
@@ -127,7 +133,7 @@ impl Member {
         } else {
             Choice::Try
         };
-        may_attempt.then_some((choice, next))
+        Some((choice, next))
     }
 
     /// Enters the state for a choice. Returns an event if the member loads the stored copy.
@@ -163,11 +169,10 @@ impl Member {
             self.retries.backoffs = self.retries.backoffs.saturating_add(1);
             self.failed_start = self.attempted();
         }
-        self.baseline = self.next_baseline();
-        // The slot's time limits begin again.
-        self.since.slot = self.since.slot.and(Some(now));
+        let prior_health = self.current_health();
+        self.disruption.begin_revision(!prior_health.is_down(), now);
 
-        let attempt = Attempt::new(spec, now);
+        let attempt = Attempt::new(spec, prior_health, now);
         self.state = match choice {
             Choice::Follow | Choice::Return if self.history == ContainerHistory::New => {
                 MemberState::Starting(attempt)
@@ -212,11 +217,6 @@ impl Member {
         self.has_copy_of(revision) || self.latest() != Some(revision)
     }
 
-    fn is_promoted(&self, revision: ConfigMapRevisionId) -> bool {
-        self.usable_group()
-            .is_some_and(|it| it.stage == Stage::Promoted && it.target == revision)
-    }
-
     /// Returns whether this member may retry the failed revision.
     fn has_retry_slot(&self, now: Duration) -> bool {
         match (self.usable_group(), self.slot()) {
@@ -226,14 +226,6 @@ impl Member {
             }
             _ => self.is_alone(),
         }
-    }
-
-    fn has_slot_for(&self, revision: ConfigMapRevisionId) -> bool {
-        self.slot().is_some_and(|row| {
-            let is_sufficient =
-                self.needs_restart != Some(revision) || row.slot == Some(Slot::Restart);
-            row.revision == revision && is_sufficient
-        })
     }
 
     /// Returns whether the attempted revision turned out to need a restart that the group cannot afford. The member
@@ -249,6 +241,11 @@ impl Member {
         must_wait && !attempt.has_worked() && self.local.wants_restart && !self.may_restart()
     }
 
+    /// Returns whether enough members stay available if this member restarts.
+    fn can_spare(&self, group: &Group) -> bool {
+        self.room(group).can_spare(&self.facts())
+    }
+
     /// The part of [`Member::choose`] for a container that has not been healthy yet.
     fn start(&self, now: Duration) -> Option<(Choice, &ConfigMapRevision)> {
         if self.is_alone() {
@@ -262,7 +259,7 @@ impl Member {
         let latest = self.latest().or(self.attempted())?;
         let is_live = *self.client.watch() == Watch::Live;
         let is_edit = self.group().is_some_and(|group| group.stable != latest);
-        let awaits_workload = self.owner.is_none() && now < self.since.latest + WORKLOAD_TIMEOUT;
+        let awaits_workload = self.owner.is_none() && now < self.workload_timeout_at();
         if *self.client.watch() == Watch::Starting || (is_live && is_edit && awaits_workload) {
             return None;
         }
@@ -284,6 +281,11 @@ impl Member {
             Choice::Follow
         };
         Some((choice, self.local.latest.as_ref()?))
+    }
+
+    /// Returns when the first start stops waiting for the workload.
+    pub(super) fn workload_timeout_at(&self) -> Duration {
+        self.since.latest + WORKLOAD_TIMEOUT
     }
 
     /// Returns whether a container that has not been healthy yet uses the stable revision instead of the latest.

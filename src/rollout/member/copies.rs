@@ -11,9 +11,25 @@ use crate::{
 #[derive(Debug)]
 pub struct Copies {
     own: OwnCopy,
-    /// An unconfirmed revision whose rollout is finished, or with which the member first worked. The running program
-    /// returns to it instead of the own copy.
-    unconfirmed: Option<ConfigMapRevision>,
+    /// The running program returns to this revision instead of the own copy.
+    reloaded: Option<ReloadedCopy>,
+}
+
+/// A revision that works in the running program, but with which a new program may be unable to start.
+#[derive(Debug)]
+enum ReloadedCopy {
+    /// The revision's rollout has ended in [`Stage::Unconfirmed`].
+    Unconfirmed(ConfigMapRevision),
+    /// The member first worked after it had reloaded this revision, which may have repaired its own copy.
+    Repair(ConfigMapRevision),
+}
+
+impl ReloadedCopy {
+    fn revision(&self) -> &ConfigMapRevision {
+        match self {
+            ReloadedCopy::Unconfirmed(revision) | ReloadedCopy::Repair(revision) => revision,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,13 +47,17 @@ impl Copies {
     pub fn new(cached: Option<ConfigMapRevision>) -> Copies {
         Copies {
             own: cached.map_or(OwnCopy::Missing { trusted: None }, OwnCopy::Provisional),
-            unconfirmed: None,
+            reloaded: None,
         }
     }
 
     /// Returns whether the revision is the last that this container has observed as stable.
     pub fn is_stable(&self, revision: ConfigMapRevisionId) -> bool {
         matches!(&self.own, OwnCopy::Stable(own) if own.id() == revision)
+    }
+
+    fn reloaded(&self) -> Option<&ConfigMapRevision> {
+        self.reloaded.as_ref().map(ReloadedCopy::revision)
     }
 
     pub fn own(&self) -> Option<&ConfigMapRevision> {
@@ -51,17 +71,17 @@ impl Copies {
 impl Member {
     /// Returns the revision that replaces a failed revision.
     pub(super) fn fallback(&self, failed: ConfigMapRevisionId) -> Option<&ConfigMapRevision> {
-        match (&self.copies.unconfirmed, &self.copies.own) {
-            (Some(unconfirmed), _) if unconfirmed.id() != failed => Some(unconfirmed),
+        match (self.copies.reloaded(), &self.copies.own) {
+            (Some(reloaded), _) if reloaded.id() != failed => Some(reloaded),
             (_, OwnCopy::Stable(own)) => Some(own),
             (_, OwnCopy::Provisional(own)) if own.id() != failed => Some(own),
             _ => self.client.stored()?.as_ref().ok(),
         }
     }
 
-    /// Returns whether the revision is the own copy or the unconfirmed copy.
+    /// Returns whether the revision is the own copy or the reloaded copy.
     pub(super) fn has_copy_of(&self, revision: ConfigMapRevisionId) -> bool {
-        let mut copies = self.own_copy().into_iter().chain(&self.copies.unconfirmed);
+        let mut copies = self.own_copy().into_iter().chain(self.copies.reloaded());
         copies.any(|copy| copy.id() == revision)
     }
 
@@ -95,7 +115,7 @@ impl Member {
             Scope::Alone { .. } => self.progress() == Some(&AttemptProgress::Verified),
         };
         if is_stable {
-            self.copies.unconfirmed = None;
+            self.copies.reloaded = None;
             self.copies.own = match self.history {
                 ContainerHistory::New => OwnCopy::Provisional(attempted),
                 _ => OwnCopy::Stable(attempted),
@@ -108,15 +128,17 @@ impl Member {
             .is_some_and(|it| it.stage == Stage::Unconfirmed && it.target == revision);
         let works =
             |attempt: &Attempt| attempt.has_worked() && attempt.readiness != Readiness::Failing;
-        // The program may have ignored the unconfirmed copy. Any error suggests that, except bad health after it worked.
+        // The program may have ignored the reloaded copy. Any error suggests that, except bad health after it worked.
         let is_doubtful = match self.symptom(now) {
             Some((Cause::Health, _)) => !self.state.attempt().is_some_and(Attempt::has_worked),
             symptom => symptom.is_some(),
         };
         if is_unconfirmed && self.state.attempt().is_some_and(works) {
-            self.copies.unconfirmed = Some(attempted.clone());
+            self.copies.reloaded = Some(ReloadedCopy::Unconfirmed(attempted.clone()));
         } else if is_doubtful {
-            self.copies.unconfirmed.take_if(|it| *it == attempted);
+            self.copies
+                .reloaded
+                .take_if(|it| *it.revision() == attempted);
         }
 
         // A member that is alone also trusts an unconfirmed reload, so it waits for the result.
@@ -138,9 +160,8 @@ impl Member {
             }
             if works {
                 let own = trusted.take().unwrap_or_else(|| attempted.clone());
-                // A reload may have fixed the revision with which the program started.
                 if own != attempted && self.state.attempt().is_some_and(Attempt::has_worked) {
-                    self.copies.unconfirmed = Some(attempted);
+                    self.copies.reloaded = Some(ReloadedCopy::Repair(attempted));
                 }
                 self.copies.own = OwnCopy::Provisional(own);
             }

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use super::{Attempt, Baseline, ContainerHistory, Member, MemberState, PodMilestone, Readiness};
+use super::timer::is_due;
+use super::{Attempt, ContainerHistory, Member, MemberState, PodMilestone, PriorHealth, Readiness};
 use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, Group, MemberHealth, Stage};
 
 /// The maximum number of characters in the reason for a failure.
@@ -42,14 +43,14 @@ impl Member {
         }
         // The failure of a revision that the member retries is already recorded.
         if self.state.is_retrying() && self.latest() == self.attempted() {
-            let is_overdue = self.retry_deadline().is_some_and(|at| at <= now);
+            let is_overdue = is_due(self.retry_at(), now);
             return self.cause().is_some() || (is_overdue && self.ready_since().is_none());
         }
         let (Some(revision), Some((cause, reason))) = (self.attempted(), self.symptom(now)) else {
             return false;
         };
         let reason = reason.to_owned();
-        if self.is_exempt(revision) {
+        if self.cannot_fail(revision) {
             return false;
         }
         // The edit may belong to another Pod template, unless the program worked until it received the edit.
@@ -69,10 +70,10 @@ impl Member {
             }
             // The program did not work before either, and the edit can be a part of the fix.
             MemberState::Trying { attempt, .. } => {
-                let is_overdue = attempt.since.saturating_add(self.config.settings.timeout) <= now;
+                let is_overdue = is_due(self.verdict_at(), now);
                 let is_conclusive = match cause {
                     Cause::Rejected => true,
-                    Cause::Exit if self.baseline == Baseline::Unready => true,
+                    Cause::Exit if attempt.prior_health == PriorHealth::Unready => true,
                     Cause::Exit | Cause::Reload if self.is_alone() => true,
                     _ => is_overdue && self.group().is_none_or(|it| self.is_untested(it)),
                 };
@@ -83,6 +84,12 @@ impl Member {
             self.remember(revision, cause, &reason);
         }
         counts
+    }
+
+    /// Returns when an error counts even though the program has not worked before or with the attempted revision.
+    pub(super) fn verdict_at(&self) -> Option<Duration> {
+        let attempt = self.state.attempt().filter(|it| !it.has_worked())?;
+        attempt.since.checked_add(self.config.settings.timeout)
     }
 
     /// Keeps a failure, unless the group has already decided about the revision.
@@ -118,7 +125,7 @@ impl Member {
         match self.progress()? {
             AttemptProgress::Error(cause, reason) => Some((*cause, reason)),
             _ if self.cannot_lead() => Some((Cause::Health, "the program failed as the leader")),
-            _ if self.readiness_deadline()? <= now => Some((Cause::Health, UNREADY)),
+            _ if self.unready_fails_at()? <= now => Some((Cause::Health, UNREADY)),
             _ => None,
         }
     }
@@ -129,12 +136,12 @@ impl Member {
     fn bind_error(&self) -> Option<(ConfigMapRevisionId, String)> {
         let (revision, rejection) = (self.attempted()?, self.local.rejection.as_ref()?);
         let is_invalid = self.local.rejects_bind && self.written() == Some(revision);
-        let counts = is_invalid && self.can_fail_target() && !self.is_exempt(revision);
+        let counts = is_invalid && self.can_fail_target() && !self.cannot_fail(revision);
         counts.then(|| (revision, rejection.reason.clone()))
     }
 
     /// Returns when a Pod that is not ready with the attempted revision has failed.
-    pub(super) fn readiness_deadline(&self) -> Option<Duration> {
+    pub(super) fn unready_fails_at(&self) -> Option<Duration> {
         let (attempt, timeout) = (self.state.attempt()?, self.config.settings.timeout);
         // A restarted program can take long to pass the kubelet's probes.
         let deadline = self
@@ -184,7 +191,7 @@ impl Member {
     }
 
     /// Returns whether no error counts against the revision.
-    fn is_exempt(&self, revision: ConfigMapRevisionId) -> bool {
+    fn cannot_fail(&self, revision: ConfigMapRevisionId) -> bool {
         if self.is_alone() {
             // A newer edit can have replaced the revision on disk.
             return !self.can_return_from(revision) || self.written() != Some(revision);
@@ -199,7 +206,7 @@ impl Member {
     pub(super) fn is_witness(&self) -> bool {
         match &self.state {
             MemberState::Trying { attempt, .. } => {
-                self.baseline == Baseline::Working || attempt.has_worked()
+                attempt.prior_health == PriorHealth::Working || attempt.has_worked()
             }
             _ => false,
         }

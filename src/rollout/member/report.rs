@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use super::Member;
+use super::timer::is_due;
 use crate::summary::FAILED_PROMOTIONS;
 use crate::{
     AttemptProgress, Cause, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome,
-    Rejection, Role, Row, SecretsId,
+    Promotion, Rejection, Role, Row, SecretsId,
 };
 
 impl Member {
@@ -125,8 +126,8 @@ impl Member {
     /// Returns the role of the next row. A failure counts only while it explains why the group has no leader.
     pub(super) fn role(&self, revision: ConfigMapRevisionId, now: Duration) -> Option<Role> {
         let has_led = self.attempted() == Some(revision) && self.has_led_for_window(now);
-        Some(match self.local.role? {
-            Role::Leader if has_led && !self.local.fails_check => Role::Leader,
+        Some(match self.local.promotion? {
+            Promotion::Promoted if has_led && !self.local.fails_check => Role::VerifiedLeader,
             _ if self.has_failed_promotion => Role::FailedLeader,
             _ => Role::Follower,
         })
@@ -134,10 +135,12 @@ impl Member {
 
     /// Returns whether the program has led with the attempted revision for a stability window.
     pub(super) fn has_led_for_window(&self, now: Duration) -> bool {
+        is_due(self.leader_verified_at(), now)
+    }
+
+    pub(super) fn leader_verified_at(&self) -> Option<Duration> {
         let window = self.config.settings.stability_window;
-        self.since
-            .promoted
-            .is_some_and(|at| at.saturating_add(window) <= now)
+        self.since.promoted?.checked_add(window)
     }
 
     /// Follows the result of each promotion. `next` is about to replace the last report.
@@ -146,10 +149,14 @@ impl Member {
             next.latest != self.local.latest || next.secret_changes != self.local.secret_changes;
         if is_edited {
             self.has_failed_promotion = false;
-        } else if next.role == Some(Role::FailedLeader) && next.role != self.local.role {
+        } else if next.promotion == Some(Promotion::Failed)
+            && next.promotion != self.local.promotion
+        {
             // The crash of a working leader is an ordinary failover, and a change that is waiting may be the fix.
             let has_led = self.has_led_for_window(now)
-                || self.row().is_some_and(|row| row.role == Some(Role::Leader));
+                || self
+                    .row()
+                    .is_some_and(|row| row.role == Some(Role::VerifiedLeader));
             self.has_failed_promotion = !has_led && self.written() == self.latest();
         }
     }
@@ -164,11 +171,13 @@ impl Member {
         self.has_failed_promotion && failed.count() >= FAILED_PROMOTIONS
     }
 
-    /// Returns whether another available member is the promoted leader.
+    /// Returns whether another available member is the verified leader.
     pub(super) fn has_promoted_peer(&self) -> bool {
         let mut rows = self.group().into_iter().flat_map(|group| &group.rows);
         rows.any(|(id, row)| {
-            row.role == Some(Role::Leader) && *id != self.config.id && self.roster.is_available(*id)
+            row.role == Some(Role::VerifiedLeader)
+                && *id != self.config.id
+                && self.roster.is_available(*id)
         })
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kubesup_settings::backoff::exponential;
 
+use super::timer::is_due;
 use super::{ContainerHistory, Member, Readiness};
 use crate::{Cause, ConfigMapRevisionId, Group, Handover, Load, MemberHealth, Scope};
 
@@ -65,7 +66,7 @@ impl Member {
     }
 
     /// Returns when this member next switches between a failed edit and the revision that it returned to.
-    pub(super) fn retry_deadline(&self) -> Option<Duration> {
+    pub(super) fn retry_at(&self) -> Option<Duration> {
         let (attempt, settings) = (self.state.attempt()?, self.config.settings);
         self.recorded_failure()?;
         let (since, initial) = match self.readiness_since(Readiness::Failing) {
@@ -87,7 +88,7 @@ impl Member {
     /// Returns whether this member should retry the failed revision, because nothing else works.
     pub(super) fn wants_retry(&self, now: Duration) -> bool {
         let failed = self.recorded_failure().map(|(revision, _)| revision);
-        self.retry_deadline().is_some_and(|at| at <= now)
+        is_due(self.retry_at(), now)
             && self.latest() == failed
             && self.attempted() != failed
             && self.is_newest(self.template)
@@ -101,7 +102,7 @@ impl Member {
         let settings = self.config.settings;
         let turn = settings.timeout.saturating_add(settings.stability_window);
         let has_waited = self
-            .retry_deadline()
+            .retry_at()
             .is_some_and(|at| at.saturating_add(turn) <= now);
         let retrying = self
             .other_rows(group)
@@ -112,7 +113,7 @@ impl Member {
     }
 
     /// Returns when the failure of a member that is alone expires.
-    pub(super) fn expiry(&self) -> Option<Duration> {
+    pub(super) fn failure_expires_at(&self) -> Option<Duration> {
         let (Scope::Alone { seed, .. }, MemberHealth::Healthy) =
             (self.config.scope, self.local.health)
         else {
@@ -144,7 +145,7 @@ impl Member {
             self.written().is_some_and(|written| written != revision)
         } else if self.state.is_retrying() {
             self.ready_since().is_some()
-        } else if self.expiry().is_some_and(|at| at <= now) {
+        } else if is_due(self.failure_expires_at(), now) {
             self.retries.expiries = self.retries.expiries.saturating_add(1);
             true
         } else {
@@ -192,7 +193,7 @@ impl Member {
         };
         // The Secret that has broken a Pod may have been the only cause. That Pod's container can be down, so any
         // member decides when it reports the next Secret.
-        let replaces_harmful_secret = self.is_stopped(group)
+        let replaces_harmful_secret = self.is_below_floor(group)
             && self
                 .row()
                 .is_some_and(|row| row.secrets != self.local.secrets_id);

@@ -69,18 +69,11 @@ impl MemberState {
         }
     }
 
-    pub fn is_returning(&self) -> bool {
-        matches!(self, MemberState::Returning { .. })
-    }
-
-    pub fn returns_with_slot(&self) -> bool {
-        matches!(
-            self,
-            MemberState::Returning {
-                restart: ReturnRestart::WithSlot,
-                ..
-            }
-        )
+    pub fn returning(&self) -> Option<ReturnRestart> {
+        match self {
+            MemberState::Returning { restart, .. } => Some(*restart),
+            _ => None,
+        }
     }
 
     pub fn is_retrying(&self) -> bool {
@@ -93,6 +86,7 @@ impl MemberState {
 pub struct Attempt {
     pub spec: AttemptSpec,
     pub since: Duration,
+    pub prior_health: PriorHealth,
     /// When the revision was applied, or the program first was healthy with it.
     pub in_use_since: Option<Duration>,
     pub milestone: PodMilestone,
@@ -101,10 +95,11 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    pub fn new(spec: AttemptSpec, now: Duration) -> Attempt {
+    pub fn new(spec: AttemptSpec, prior_health: PriorHealth, now: Duration) -> Attempt {
         Attempt {
             spec,
             since: now,
+            prior_health,
             in_use_since: None,
             milestone: PodMilestone::Begun,
             readiness: Readiness::Pending,
@@ -144,18 +139,18 @@ pub enum Readiness {
     Failing,
 }
 
-/// Whether a member worked before its last change, which is a new revision or the purpose of its slot.
+/// Whether a member worked before its program received the attempted revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Baseline {
+pub enum PriorHealth {
     Working,
     /// The program was healthy, but the Pod was not available.
     Unready,
     Unhealthy,
 }
 
-impl Baseline {
+impl PriorHealth {
     pub fn is_down(self) -> bool {
-        self != Baseline::Working
+        self != PriorHealth::Working
     }
 }
 

@@ -41,7 +41,7 @@ fn row(line: usize) -> Row {
             line,
             &[Load::Pending, Loaded, Unconfirmed, Rejected(revision)],
         ),
-        role: [Role::Follower, Role::Leader, Role::FailedLeader]
+        role: [Role::Follower, Role::VerifiedLeader, Role::FailedLeader]
             .get(line)
             .copied(),
         is_fallback: line == 2,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kubesup_election::LeadershipEndReason::{Failed, Stuck, Unhealthy};
 use kubesup_lifecycle::Lifecycle;
-use kubesup_rollout::Role;
+use kubesup_rollout::Promotion;
 
 use super::Leadership;
 
@@ -33,21 +33,17 @@ impl Leadership {
         self.stuck = held.filter(|_| !is_progressing);
     }
 
-    /// Returns the current role for the rollout, or `None` without an election.
-    pub fn rollout_role(&self, program: &Lifecycle) -> Option<Role> {
+    /// Returns the state of the promotion for the rollout, or `None` without an election.
+    pub fn promotion(&self, program: &Lifecycle) -> Option<Promotion> {
         let has_failed = matches!(self.elector()?.ended, Some((_, Failed | Stuck | Unhealthy)));
-        Some(
-            if self
-                .promoted_at()
-                .is_some_and(|at| program.has_passed_check_since(at))
-            {
-                Role::Leader
-            } else if has_failed && self.leader_term().is_none() {
-                Role::FailedLeader
-            } else {
-                Role::Follower
-            },
-        )
+        let promoted_at = self.promoted_at();
+        if promoted_at.is_some_and(|at| program.has_passed_check_since(at)) {
+            Some(Promotion::Promoted)
+        } else if has_failed && self.leader_term().is_none() {
+            Some(Promotion::Failed)
+        } else {
+            Some(Promotion::Unpromoted)
+        }
     }
 
     /// Returns when the program was promoted, if it is the leader now.

@@ -1,0 +1,223 @@
+//! Defines the values that the rules of the slot depend on, and collects them from a member.
+
+use std::time::Duration;
+
+use crate::client::Watch;
+use crate::member::Member;
+use crate::member::state::{ContainerHistory, ReturnRestart};
+use crate::{
+    Cause, ConfigMapRevisionId, Group, MemberHealth, Outcome, RolloutSettings, SecretProgress,
+    Slot, Stage,
+};
+
+/// The situation of one member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub struct Facts {
+    pub settings: RolloutSettings,
+    /// The workload's `minReadySeconds`.
+    pub min_ready: Duration,
+
+    // The program and its Pod.
+    pub history: ContainerHistory,
+    pub health: MemberHealth,
+    /// Whether the Pod has an endpoint.
+    pub is_listed: bool,
+    /// Whether that endpoint is serving and not terminating.
+    pub is_available: bool,
+    /// Whether the program has failed to start with some revision.
+    pub has_failed_start: bool,
+    /// Whether the workload's controller is about to replace the Pod.
+    pub is_being_replaced: bool,
+
+    // The needs.
+    /// Whether a planned restart is waiting or draining.
+    pub wants_restart: bool,
+    pub secrets: SecretProgress,
+    /// A revision that the member has withdrawn, because the group could not afford its restart.
+    pub needs_restart: Option<ConfigMapRevisionId>,
+
+    // The attempted revision.
+    /// When the attempt began.
+    pub attempt_since: Option<Duration>,
+    /// Whether the revision is on disk.
+    pub is_written: bool,
+    /// Since when the program has been healthy with the revision, and the Pod has been available.
+    pub ready_since: Option<Duration>,
+    /// The program's current error with the revision.
+    pub error: Option<Cause>,
+    /// `Some` if the revision replaces one that has failed on this member, and the program has not recovered yet.
+    pub returning: Option<ReturnRestart>,
+    /// Whether an error of the program would fail the group's target.
+    pub can_fail_target: bool,
+    /// Whether the program shows a sign of such an error, which is not conclusive yet.
+    pub is_suspect: bool,
+
+    // The member's row, as it last observed it.
+    pub slot: Option<Slot>,
+    /// Whether the member has sent a write that frees that slot. The write can take effect at any time.
+    pub has_released: bool,
+    pub row_revision: Option<ConfigMapRevisionId>,
+    /// Whether the row has [`Outcome::Broken`].
+    pub is_row_broken: bool,
+
+    // The group.
+    pub access: StateAccess,
+    /// Whether the watch works, and shows no group for this member's ConfigMaps.
+    pub is_group_missing: bool,
+    /// The target, if the user has promoted it.
+    pub promoted: Option<ConfigMapRevisionId>,
+    pub floor: SecretFloor,
+}
+
+/// Whether the rollout state can provide a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StateAccess {
+    Usable,
+    /// The state cannot be read or written, describes other ConfigMaps, or the group is too large.
+    Unusable {
+        /// The number of members that go before this member.
+        rank: u32,
+    },
+}
+
+/// How the number of working Pods compares with [`Group::secret_floor`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SecretFloor {
+    /// No member is loading a Secret, and none has been broken by one.
+    None,
+    Met,
+    /// Fewer Pods work than before a member loaded a Secret.
+    Missed,
+}
+
+impl Facts {
+    pub fn is_down(&self) -> bool {
+        self.health != MemberHealth::Healthy || !self.is_available
+    }
+
+    /// Returns whether the Pod has an endpoint, which has not been available with this container.
+    pub fn has_never_been_available(&self) -> bool {
+        self.is_listed && self.history < ContainerHistory::Available
+    }
+
+    /// Returns the slot, unless the member has begun to free it.
+    pub fn usable_slot(&self) -> Option<Slot> {
+        if self.has_released { None } else { self.slot }
+    }
+}
+
+/// The capacity that the other members leave.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Room {
+    /// The number of Pods that the workload wants.
+    pub replicas: usize,
+    /// The number of members that may hold a slot: `rollout-max-unavailable`.
+    pub budget: usize,
+    /// The number of other members with a slot.
+    pub other_slots: usize,
+    /// The number of other members with a restart slot.
+    pub other_restarts: usize,
+    /// The number of other members that are available and have no restart slot.
+    pub other_serving: usize,
+    /// Whether the workload is replacing its Pods.
+    pub is_updating: bool,
+}
+
+impl Room {
+    pub fn has_slot(&self) -> bool {
+        self.other_slots < self.budget
+    }
+
+    /// Counts only restarts, because the reload slot of a returning member can exceed the budget.
+    pub fn has_restart_slot(&self) -> bool {
+        self.other_restarts < self.budget
+    }
+
+    /// Returns whether enough members stay available if this member restarts.
+    pub fn can_spare(&self, facts: &Facts) -> bool {
+        facts.is_down() || self.other_serving + self.budget >= self.replicas
+    }
+}
+
+impl Member {
+    /// Returns the facts for the state that the member last observed.
+    pub(in crate::member) fn facts(&self) -> Facts {
+        let row = self.row();
+        let promoted = self.group().filter(|it| it.stage == Stage::Promoted);
+        Facts {
+            settings: self.config.settings,
+            min_ready: self.workload().map_or(Duration::ZERO, |it| it.min_ready),
+            history: self.history,
+            health: self.local.health,
+            is_listed: self.roster.get(self.config.id).is_some(),
+            is_available: self.is_available(),
+            has_failed_start: self.failed_start.is_some(),
+            is_being_replaced: self.is_being_replaced(),
+            wants_restart: self.local.wants_restart,
+            secrets: self.local.secrets,
+            needs_restart: self.needs_restart,
+            attempt_since: self.state.attempt().map(|attempt| attempt.since),
+            is_written: self.written() == self.attempted(),
+            ready_since: self.ready_since(),
+            error: self.cause(),
+            returning: self.state.returning(),
+            can_fail_target: self.can_fail_target(),
+            is_suspect: self.is_suspect(),
+            slot: row.and_then(|row| row.slot),
+            has_released: self.client.has_released(),
+            row_revision: row.map(|row| row.revision),
+            is_row_broken: row.is_some_and(|row| row.outcome == Outcome::Broken),
+            access: self.access(),
+            is_group_missing: self.group().is_none() && *self.client.watch() == Watch::Live,
+            promoted: promoted.map(|group| group.target),
+            floor: self.group().map_or(SecretFloor::None, |it| self.floor(it)),
+        }
+    }
+
+    /// Returns the facts for a write that has already made changes to the group.
+    pub(in crate::member) fn facts_for_write(&self, group: &Group) -> Facts {
+        Facts {
+            floor: self.floor(group),
+            ..self.facts()
+        }
+    }
+
+    pub(in crate::member) fn room(&self, group: &Group) -> Room {
+        let (me, replicas) = (self.config.id, self.desired_replicas());
+        let slots = || self.other_rows(group).filter_map(|row| row.slot);
+        let serving = self.roster.peers().iter().filter(|peer| {
+            let slot = group.rows.get(&peer.id).and_then(|row| row.slot);
+            peer.id != me && peer.is_available() && slot != Some(Slot::Restart)
+        });
+        Room {
+            replicas,
+            budget: group.budget(replicas),
+            other_slots: slots().count(),
+            other_restarts: slots().filter(|slot| *slot == Slot::Restart).count(),
+            other_serving: serving.count(),
+            is_updating: self.is_workload_updating(),
+        }
+    }
+
+    fn access(&self) -> StateAccess {
+        let is_foreign = self.client.state().group.is_some() && self.group().is_none();
+        let works = *self.client.watch() == Watch::Live && self.client.error().is_none();
+        if works && !is_foreign && !self.is_oversized() {
+            return StateAccess::Usable;
+        }
+        StateAccess::Unusable {
+            rank: self.rank(|_| true),
+        }
+    }
+
+    fn floor(&self, group: &Group) -> SecretFloor {
+        if group.secret_floor.is_none() {
+            SecretFloor::None
+        } else if self.is_below_floor(group) {
+            SecretFloor::Missed
+        } else {
+            SecretFloor::Met
+        }
+    }
+}
