@@ -1,6 +1,8 @@
 //! Provides the values that the tests share.
 
+mod fixture;
 mod formats;
+mod rules;
 mod samples;
 mod updates;
 

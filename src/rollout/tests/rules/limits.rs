@@ -1,0 +1,57 @@
+//! Tests the paragraphs after the rules: an oversized group, other ConfigMaps, and an unusable state.
+
+use super::*;
+use crate::MAX_MEMBERS;
+
+/// A group that wants more than `MAX_MEMBERS` Pods applies no edit, but still undoes a failed or reverted one.
+#[test]
+fn oversized_group_only_undoes_edits() {
+    let oversized = || follower().works().replicas(MAX_MEMBERS + 1);
+    let completed = || oversized().verified().peers_run(B).wait(WINDOW);
+    table! { |pod| pod.wait(WINDOW).revision();
+        "an edit at the limit": working().replicas(MAX_MEMBERS).edit(B) => B;
+        "an edit above the limit": working().replicas(MAX_MEMBERS + 1).edit(B) => A;
+        "a failed edit": oversized().fails_on(PEER, Exit) => A;
+        "a reverted edit": oversized().edit(A) => A;
+        "a reverted stable revision": completed().edit(A) => A;
+    }
+}
+
+/// A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
+#[test]
+fn member_with_other_config_maps_joins_last() {
+    let other = || {
+        new_pod()
+            .config(|it| it.config_maps.push("extra".into()))
+            .start()
+            .works()
+    };
+    table! { |pod| pod.time_until(|it| it.own_row().is_some());
+        "both previous members remain": other() => Never;
+        "one remains": other().terminates(PEER) => Never;
+        "both have left": other().terminates(PEER).terminates(THIRD) => Immediately;
+    }
+}
+
+/// Without a usable state, a healthy member keeps its revision, and other members follow the latest revision.
+#[test]
+fn only_healthy_member_keeps_revision_without_state() {
+    table! { |pod| takes(B)(pod.edit(B));
+        "a healthy member": working().state_is_deleted() => Never;
+        "a failing member": down().state_is_deleted() => Immediately;
+        "a new container": new_pod().state_is_deleted().start() => Immediately;
+    }
+}
+
+/// A restart or a Secret proceeds after `rollout-timeout` if the state cannot provide a slot. See `Event::SlotTimeout`.
+#[test]
+fn wait_for_slot_times_out_without_state() {
+    let proceeds = |it: &Fixture| it.member().may_restart() || it.member().admits_secrets();
+    table! { |pod| pod.time_until(proceeds);
+        "a restart": working().state_is_deleted().wants_restart() => After(TIMEOUT);
+        "a Secret": working().state_is_deleted().new_secret() => After(TIMEOUT);
+        "the state is read-only": working().writes_are_forbidden().wants_restart() => After(TIMEOUT);
+        "the second member in turn": working().joins("web-3").state_is_deleted().wants_restart() => After(EXPIRY);
+        "a failing member": down().state_is_deleted().wants_restart() => Immediately;
+    }
+}

@@ -1,0 +1,132 @@
+//! Tests rule 8: the target becomes stable.
+
+use super::*;
+use crate::Evidence;
+use crate::tests::fixture::{FOLLOWER, PROVEN_LEADER};
+
+/// Observes when `B` becomes stable.
+fn becomes_stable(pod: Fixture) -> When {
+    pod.time_until(|it| it.stored().stable == B.id())
+}
+
+/// Returns a member that works with `B`, which the last member has just received.
+fn spread() -> Fixture {
+    follower().works().verified().peers_run(B)
+}
+
+/// Returns the same member, but no member has evidence for `B`.
+fn untested() -> Fixture {
+    follower().works_untested().verified().peers_run(B)
+}
+
+/// The target becomes stable one stability window after every available member has it.
+#[test]
+fn target_becomes_stable_after_last_window() {
+    let waiting = || follower().works().verified().wait(secs(40));
+    table! { becomes_stable;
+        "an available member lacks it": waiting() => Never;
+        "the last member receives it": waiting().runs(THIRD, B) => After(WINDOW);
+        "only an unavailable member lacks it": waiting().unready(THIRD) => After(WINDOW);
+        "a member still holds its slot": spread().holds(THIRD, Slot::Reload) => After(EXPIRY + WINDOW);
+        "a member may have exited": spread().row(THIRD, |it| it.exit_fails = true).unready(THIRD) => After(EXPIRY);
+        "the last health check has failed": spread().local(|it| it.fails_check = true) => Never;
+    }
+}
+
+/// The target also becomes stable when the next edit arrives in that window.
+#[test]
+fn next_edit_ends_last_window() {
+    table! { |pod| Revision::of(pod.stored().stable);
+        "every member has the target": spread().edit(C) => B;
+        "a member lacks it": follower().works().verified().edit(C) => A;
+        "it lacks evidence": untested().edit(C) => A;
+        "the next edit reverts it": spread().edit(A) => A;
+    }
+}
+
+/// A revision that is the own copy of all members also becomes stable.
+#[test]
+fn own_copy_of_all_members_becomes_stable() {
+    let replaced = || updated_pod().edit(B).start();
+    let overtaken = |pod: Fixture| {
+        pod.edit(C)
+            .peers_run(B)
+            .row(PEER, |it| it.is_fallback = true)
+    };
+    table! { becomes_stable;
+        "all have the copy": overtaken(replaced().works()).row(THIRD, |it| it.is_fallback = true) => Immediately;
+        "one member has another copy": overtaken(replaced().works()) => Never;
+        "it lacks evidence": overtaken(replaced().works_untested()).row(THIRD, |it| it.is_fallback = true) => Never;
+    }
+}
+
+/// The revision must have enough evidence. Until then, the rollout is unconfirmed.
+#[test]
+fn target_without_evidence_is_unconfirmed() {
+    let started = TestResults {
+        has_started: true,
+        ..TestResults::default()
+    };
+    table! { |pod| (Revision::of(pod.stored().stable), pod.stored().stage.clone());
+        "enough evidence": spread().wait(WINDOW) => (B, Stage::Proven);
+        "no evidence before the window ends": untested().wait(secs(29)) => (A, Stage::Proven);
+        "no evidence after the window": untested().wait(WINDOW) => (A, Stage::Unconfirmed);
+        "a later start with it": untested().wait(WINDOW).healthy_with(started).verified() => (B, Stage::Proven);
+        "a peer has the evidence, and must decide":
+            untested().row(PEER, |it| it.evidence = Some(Evidence::Tested)).wait(WINDOW) => (A, Stage::Proven);
+    }
+}
+
+/// Running programs return to an unconfirmed target from a later edit, but new programs do not.
+#[test]
+fn only_running_program_returns_to_unconfirmed_edit() {
+    let failed = || untested().wait(WINDOW).edit(C).wait(DELAY).fails(Health);
+    table! { |pod| pod.revision();
+        "the running program": failed() => B;
+        "a new container": failed().start() => A;
+    }
+}
+
+/// The window does not run during a rolling update or after an undo.
+#[test]
+fn update_and_undo_stop_last_window() {
+    table! { becomes_stable;
+        "an update begins": spread().update_begins(OLD) => Never;
+        "the update ends": spread().wait(secs(20)).update_begins(OLD).update_ends() => After(WINDOW);
+        "the release was undone": spread().group(|it| it.is_release = true) => Never;
+    }
+}
+
+/// If the group elects a leader, the revision is neither stable nor unconfirmed until a leader has passed a window
+/// with it.
+#[test]
+fn rollout_ends_only_with_proven_leader() {
+    let leader = |pod: Fixture| pod.follows().row(PEER, |it| it.role = PROVEN_LEADER);
+    let has_ended =
+        |it: &Fixture| it.stored().stable == B.id() || it.stored().stage == Stage::Unconfirmed;
+    table! { |pod| pod.time_until(has_ended);
+        "no leader": spread().follows() => Never;
+        "no leader and no evidence": untested().follows() => Never;
+        "no leader before the next edit": spread().follows().edit(C) => Never;
+        "a peer has led for a window": leader(spread()) => After(WINDOW);
+        "that peer is unavailable": leader(spread()).unready(PEER) => Never;
+    }
+    // A leader delays its writes by less than two seconds.
+    let promoted = || spread().follows().wait(secs(40)).leads();
+    table! { |pod| has_ended(&pod.wait(secs(2)));
+        "this member has led for less than a window": promoted().wait(secs(28)) => false;
+        "this member has led for a window": promoted().wait(WINDOW) => true;
+    }
+}
+
+/// Until then, it does not become the own copy of a new Pod that has the stable revision's template either.
+#[test]
+fn own_copy_waits_for_proven_leader() {
+    let start = |pod: Fixture, role| pod.proven(B).row(PEER, |it| it.role = role).start().works();
+    table! { |pod| pod.own_copy();
+        "the group has no election": start(new_pod(), None) => Some(B);
+        "no leader has passed a window": start(new_pod(), FOLLOWER) => None;
+        "a leader has passed a window": start(new_pod(), PROVEN_LEADER) => Some(B);
+        "the Pod has a new template": start(updated_pod(), FOLLOWER) => Some(B);
+    }
+}
