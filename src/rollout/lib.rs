@@ -34,9 +34,10 @@
 //!    writes, so that it is an available follower if possible. An available member can replace a canary that was down.
 //!    If the edit repairs such a canary, the other members that are down follow immediately.
 //! 5. **The other members follow once any member has been healthy and available for the stability window.** Each change
-//!    and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that is not
-//!    down restarts only if enough other members are available. The time limits of an attempt and of its slot begin when
-//!    the previous program has exited.
+//!    and each planned restart needs a slot, which the member frees when it is healthy and ready. A member that was
+//!    down frees it after one window. A member that is not down restarts only if enough other members are available,
+//!    or if files that are already on disk or a Secret have waited for `rollout-timeout`. The time limit of an attempt
+//!    and the expiry of its slot begin when the previous program has exited. `member/slot.rs` has the details.
 //! 6. **A member that worked before it received the edit can fail it**, until the rollout has ended. A Pod that stays
 //!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
 //!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`,

@@ -286,6 +286,7 @@ impl Member {
                 Some(self.edit_due_at()),
                 Some(self.workload_timeout_at()),
                 self.unready_fails_at(),
+                self.join_retry_at(),
                 self.window_ends_at(),
                 self.leader_verified_at(),
                 self.last_window_ends_at(),

@@ -99,17 +99,19 @@ impl Member {
     ///
     /// A fix for a lost quorum works only once a majority has it. Single retries go first, because they risk less.
     pub(super) fn may_join_retry(&self, group: &Group, now: Duration) -> bool {
-        let settings = self.config.settings;
-        let turn = settings.timeout.saturating_add(settings.stability_window);
-        let has_waited = self
-            .retry_at()
-            .is_some_and(|at| at.saturating_add(turn) <= now);
         let retrying = self
             .other_rows(group)
             .filter(|row| row.revision == group.target);
-        has_waited
+        is_due(self.join_retry_at(), now)
             && self.roster.available() == 0
             && (1..=self.desired_replicas() / 2).contains(&retrying.count())
+    }
+
+    /// Returns when this member has waited for the retry of another member for as long as its slot can last.
+    pub(super) fn join_retry_at(&self) -> Option<Duration> {
+        let settings = self.config.settings;
+        let turn = settings.timeout.saturating_add(settings.stability_window);
+        self.retry_at()?.checked_add(turn)
     }
 
     /// Returns when the failure of a member that is alone expires.

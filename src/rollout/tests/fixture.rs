@@ -10,8 +10,8 @@ use super::{SETTINGS, config_maps};
 use crate::{
     AttemptProgress, AttemptSpec, Canary, Cause, CheckResult, ConfigMapRevision,
     ConfigMapRevisionId, ErrorKind, Event, Evidence, Failure, Group, Input, Load, Local, Member,
-    MemberConfig, MemberHealth, Outcome, Output, Owner, Peer, PodId, Rejection, Request, Response,
-    Role, RolloutError, RolloutState, RolloutWatchUpdate, Row, STATE_ANNOTATION, Scope,
+    MemberConfig, MemberHealth, Outcome, Output, Owner, Peer, PodId, Promotion, Rejection, Request,
+    Response, Role, RolloutError, RolloutState, RolloutWatchUpdate, Row, STATE_ANNOTATION, Scope,
     SecretProgress, SecretsId, Slot, StableTemplate, Stage, TemplateHash, TemplateId, TestResults,
     Update, Workload, WorkloadKind, WorkloadRef,
 };
@@ -29,7 +29,7 @@ pub const OLD: &str = "old";
 pub const NEW: &str = "new";
 
 /// The role in the row of a leader that has passed a stability window.
-pub const PROVEN_LEADER: Option<Role> = Some(Role::Leader);
+pub const VERIFIED_LEADER: Option<Role> = Some(Role::VerifiedLeader);
 /// The role in the row of any other member of a group that elects a leader.
 pub const FOLLOWER: Option<Role> = Some(Role::Follower);
 
@@ -343,12 +343,12 @@ impl Fixture {
 
     /// The group elects a leader, and this program is promoted.
     pub fn leads(self) -> Self {
-        self.local(|it| (it.leader, it.role) = (true, Some(Role::Leader)))
+        self.local(|it| (it.leader, it.promotion) = (true, Some(Promotion::Promoted)))
     }
 
     /// The group elects a leader, and this program is not promoted.
     pub fn follows(self) -> Self {
-        self.local(|it| (it.leader, it.role) = (false, Some(Role::Follower)))
+        self.local(|it| (it.leader, it.promotion) = (false, Some(Promotion::Unpromoted)))
     }
 }
 

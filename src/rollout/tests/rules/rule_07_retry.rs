@@ -111,25 +111,15 @@ fn third_in_line() -> Fixture {
 /// If no Pod is available, members that have waited that long join the retry, up to a majority.
 #[test]
 fn members_join_retry_up_to_majority() {
-    let waited = |seconds: u64| third_in_line().wait(secs(seconds - 100));
-    // The member sets no timer for this wait, so it needs an unrelated input. See the next test.
-    table! { |pod| pod.input(Input::Tick).wait(DOWN_DELAY).revision();
-        "one of three Pods is retrying": waited(330).runs(PEER, A) => B;
-        "the wait is not over": waited(329).runs(PEER, A) => A;
-        "two of three Pods are retrying": waited(330) => A;
-        "two of five Pods are retrying": waited(329).replicas(5).wait(secs(1)) => B;
-        "a Pod is available": waited(329).replicas(5).ready(PEER).wait(secs(1)) => A;
-    }
-}
-
-/// The same sentence, if no input arrives at the end of the wait.
-///
-/// Known bug: `next_deadline` has no timer for this wait. Remove `should_panic` with the fix.
-#[test]
-#[should_panic(expected = "expected After(230s), got After(330s)")]
-fn member_joins_retry_on_time() {
+    // The member has waited for 100 of its 330 seconds.
+    let waited = || third_in_line().wait(secs(229));
     table! { takes(B);
         "one of three Pods is retrying": third_in_line().runs(PEER, A) => After(secs(230));
+    }
+    table! { |pod| pod.wait(secs(1) + DOWN_DELAY).revision();
+        "two of three Pods are retrying": waited() => A;
+        "two of five Pods are retrying": waited().replicas(5) => B;
+        "a Pod is available": waited().replicas(5).ready(PEER) => A;
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::Evidence;
-use crate::tests::fixture::{FOLLOWER, PROVEN_LEADER};
+use crate::tests::fixture::{FOLLOWER, VERIFIED_LEADER};
 
 /// Observes when `B` becomes stable.
 fn becomes_stable(pod: Fixture) -> When {
@@ -101,7 +101,7 @@ fn update_and_undo_stop_last_window() {
 /// with it.
 #[test]
 fn rollout_ends_only_with_proven_leader() {
-    let leader = |pod: Fixture| pod.follows().row(PEER, |it| it.role = PROVEN_LEADER);
+    let leader = |pod: Fixture| pod.follows().row(PEER, |it| it.role = VERIFIED_LEADER);
     let has_ended =
         |it: &Fixture| it.stored().stable == B.id() || it.stored().stage == Stage::Unconfirmed;
     table! { |pod| pod.time_until(has_ended);
@@ -126,7 +126,7 @@ fn own_copy_waits_for_proven_leader() {
     table! { |pod| pod.own_copy();
         "the group has no election": start(new_pod(), None) => Some(B);
         "no leader has passed a window": start(new_pod(), FOLLOWER) => None;
-        "a leader has passed a window": start(new_pod(), PROVEN_LEADER) => Some(B);
+        "a leader has passed a window": start(new_pod(), VERIFIED_LEADER) => Some(B);
         "the Pod has a new template": start(updated_pod(), FOLLOWER) => Some(B);
     }
 }
