@@ -25,7 +25,8 @@
 //! 2. **A container starts with the stable revision** if the latest revision has failed, belongs to another Pod template,
 //!    or is about to be tried by a working Pod. It uses its own copy, or else the stored copy. If the program exits
 //!    before it was ever healthy, it next starts with the other revision, which proves nothing for the group. A Pod of
-//!    a new template uses the stable revision only in place of a failed revision.
+//!    a new template uses the stable revision only in place of a failed revision, or of an edit that arrived after the
+//!    rolling update.
 //! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
 //!    member of the new template applies an edit. If that template is undone, the edit is [held](Event::Held) until
 //!    [`RolloutState::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the
@@ -43,7 +44,8 @@
 //!    member that was down fails the edit only in place of a working canary, and only after `rollout-timeout`,
 //!    unless it rejects the edit or a healthy program exits with it. A rejected bind also fails the edit, but then
 //!    every member returns with a slot. If bad health is the only symptom, a member other than the canary needs a slot
-//!    to restart for its return, unless it is still down one window after another member has recovered.
+//!    to restart for its return, unless it is still down one window after another member has recovered. In a group
+//!    that elects a leader, a follower writes the files of its return even if the group cannot afford their restart.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
 //!    refused also gets another canary after a Secret changes. So does any edit if the previous Secret has broken a
@@ -60,7 +62,7 @@
 //!    become the own copy of a new Pod that has the stable revision's template either.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
-//!    about to replace loads no Secret.
+//!    about to replace loads no Secret of that release. It loads a later change after `rollout-timeout`.
 //! 10. **A revert needs no canary and no evidence,** if it restores the previous stable revision with the same Pod
 //!     template and Secrets. After a failure, it is an ordinary edit.
 //!

@@ -8,7 +8,7 @@
 //! | `retry` | When a failed revision gets another attempt. |
 //! | `turn` | Whether the group's stage lets this member change its revision. |
 //! | `slot` | When the member takes, keeps and frees its slot, and when it needs none. |
-//! | `secrets` | Whether a Secret has harmed the group. |
+//! | `secrets` | Whether a Secret must wait for a rolling update, or has harmed the group. |
 //! | `stable` | When the target becomes stable. |
 //! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
@@ -33,6 +33,7 @@ use std::time::Duration;
 use self::choose::Decision;
 use self::copies::Copies;
 use self::retry::Retries;
+use self::secrets::Replacement;
 use self::slot::{Disruption, Need};
 use self::state::{
     Attempt, ContainerHistory, MemberState, PodMilestone, PriorHealth, Readiness, ReturnRestart,
@@ -69,6 +70,7 @@ pub struct Member {
     /// The last result of [`Member::choose`]. Its change has become the attempt in `state`.
     decision: Decision,
     disruption: Disruption,
+    replacement: Option<Replacement>,
     copies: Copies,
     /// The last revision with which the program of this Pod could not start.
     failed_start: Option<ConfigMapRevisionId>,
@@ -129,6 +131,7 @@ impl Member {
                 ..Decision::default()
             },
             disruption: Disruption::default(),
+            replacement: None,
             copies: Copies::new(own_copy),
             failed_start: handover.unproven_start,
             interrupted,
@@ -292,6 +295,7 @@ impl Member {
                 self.last_window_ends_at(),
                 self.long_drain_at(),
                 self.left_behind_at(),
+                self.renewal_due_at(),
             ]);
             deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));
             deadlines.extend(self.client.deadlines().map(Some));
@@ -322,7 +326,7 @@ impl Member {
         if let Some(Owner::Unreadable(error)) = &self.owner {
             problems.push(Problem::Workload(error.clone()));
         }
-        if self.local.secrets == SecretProgress::Waiting && self.is_being_replaced() {
+        if self.local.secrets == SecretProgress::Waiting && self.update_holds_secrets() {
             problems.push(Problem::SecretHeld);
         }
         if let Some(group) = &self.client.state().group {
@@ -348,6 +352,7 @@ impl Member {
                     self.client.config_maps_changed();
                 }
                 self.track_promotion(&local, now);
+                self.track_renewal(&local, now);
                 self.local = local;
             }
             Input::Peers(peers) => self.roster.set_peers(peers),
@@ -406,6 +411,7 @@ impl Member {
             && self.state.attempt().is_some_and(Attempt::has_worked);
         track(&mut self.since.promoted, is_leading, now);
         self.has_failed_promotion &= !self.has_promoted_peer() && !self.has_led_for_window(now);
+        self.track_replacement(now);
         self.track_slot(now);
         let is_left_behind = self.state.returning() == Some(ReturnRestart::WithSlot)
             && self.is_down()

@@ -34,6 +34,10 @@ pub struct Group {
     pub workload: Option<WorkloadRef>,
     /// The Pod template that `stage` refers to.
     pub template: Option<TemplateId>,
+    /// The latest revision when the update to `template` ended. Any other revision is a later edit, and not a part of
+    /// that release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub released_revision: Option<ConfigMapRevisionId>,
     /// The names of the ConfigMaps that make up a revision, including optional ones.
     pub config_maps: Vec<String>,
     /// The sorted names of the members' Secrets, including optional ones.

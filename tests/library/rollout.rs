@@ -113,6 +113,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         rejection: None,
         canary: None,
         is_release: false,
+        released_revision: None,
         rows: rows.collect(),
     }
 }

@@ -151,8 +151,10 @@ impl Member {
             && !self.has_copy_of(revision)
             && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps);
         // A rollback writes its files immediately, which can force a restart even if the member then withdraws them.
-        let may_withdraw =
-            choice == Choice::Try && self.group().is_some_and(|it| !self.can_spare(it));
+        let must_stay = self.is_follower_rollback(revision);
+        let may_withdraw = choice == Choice::Try
+            && !must_stay
+            && self.group().is_some_and(|it| !self.can_spare(it));
         let rollback = if self.own_copy() == Some(&config_maps) && !may_withdraw {
             self.rollback_reason(now)
         } else {
@@ -178,6 +180,10 @@ impl Member {
                 MemberState::Starting(attempt)
             }
             Choice::Follow => MemberState::Steady(attempt),
+            Choice::Try if must_stay => MemberState::Trying {
+                attempt,
+                previous: None,
+            },
             Choice::Try => MemberState::Trying {
                 attempt,
                 previous: self.attempt_spec().map(|it| it.config_maps.clone()),
@@ -198,6 +204,17 @@ impl Member {
             Choice::Retry => MemberState::Retrying(attempt),
         };
         is_stored.then_some(Event::StoredCopy(revision))
+    }
+
+    /// Returns whether a change to the revision takes a follower from a failed edit to its own copy.
+    ///
+    /// A follower can work with an edit that harms only the leader, so it never withdraws this change. With the files on
+    /// disk, a promotion cannot use the edit, and the restart waits for other members only until `rollout-timeout`.
+    pub(super) fn is_follower_rollback(&self, revision: ConfigMapRevisionId) -> bool {
+        self.local.promotion.is_some()
+            && !self.local.leader
+            && self.own_copy().is_some_and(|own| own.id() == revision)
+            && self.attempted().is_some_and(|it| self.has_failed(it))
     }
 
     /// Decides when the program may restart after the attempted revision has failed on this member.
@@ -294,14 +311,14 @@ impl Member {
             return self.has_failed(latest);
         };
         let is_failed = group.target == latest && group.failure().is_some();
-        // A Pod of a new template must fail with a bad edit, so that the rolling update stalls. The template with which
-        // the edit has passed its canary is not new.
-        let has_passed = group.is_proven(latest)
-            && self
-                .workload()
-                .is_some_and(|it| group.template == Some(it.template));
+        // A Pod of a new template must fail with a bad edit, so that its release fails. That no longer applies after the
+        // update, if the edit has passed its canary or has arrived later.
+        let has_update_ended = self
+            .workload()
+            .is_some_and(|it| group.template == Some(it.template));
+        let is_later_edit = group.released_revision.is_some_and(|it| it != latest);
         let has_choice = is_failed
-            || has_passed
+            || (has_update_ended && (group.is_proven(latest) || is_later_edit))
             || self.stable_template().is_some()
             || self.own_copy().is_some();
         match self.failed_start {

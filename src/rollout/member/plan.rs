@@ -74,6 +74,7 @@ impl Member {
         is_possible.then(|| Group {
             workload: None,
             template: None,
+            released_revision: None,
             config_maps: self.config.config_maps.clone(),
             secrets: Vec::new(),
             stable,
@@ -157,7 +158,11 @@ impl Member {
             return false;
         }
         let previous = group.template.replace(workload.template);
-        if previous.is_none_or(|it| it == workload.template) || group.stage == Stage::Promoted {
+        if previous.is_none_or(|it| it == workload.template) {
+            return false;
+        }
+        group.released_revision = self.latest();
+        if group.stage == Stage::Promoted {
             return false;
         }
         let had_failed = group.failure().is_some();

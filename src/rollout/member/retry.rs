@@ -9,7 +9,7 @@ use kubesup_settings::backoff::exponential;
 
 use super::timer::is_due;
 use super::{ContainerHistory, Member, Readiness};
-use crate::{Cause, ConfigMapRevisionId, Group, Handover, Load, MemberHealth, Scope};
+use crate::{Cause, ConfigMapRevisionId, Group, Handover, Load, MemberHealth, Row, Scope};
 
 /// The initial backoff before a failing member retries a failed edit. It doubles up to the timeout.
 /// A short failure of the stable revision is over by then.
@@ -194,11 +194,13 @@ impl Member {
             peers.iter().all(|peer| peer.name <= self.config.name)
         };
         // The Secret that has broken a Pod may have been the only cause. That Pod's container can be down, so any
-        // member decides when it reports the next Secret.
+        // member decides when it reports the next Secret. A Secret that the Pod has already reported is no fix.
+        let is_reported = |row: &Row| row.secrets == self.local.secrets_id;
+        let failed_pod = peers.iter().find(|peer| peer.name == failure.pod);
+        let failed_row = failed_pod.and_then(|peer| group.rows.get(&peer.id));
         let replaces_harmful_secret = self.is_below_floor(group)
-            && self
-                .row()
-                .is_some_and(|row| row.secrets != self.local.secrets_id);
+            && self.row().is_some_and(|row| !is_reported(row))
+            && !failed_row.is_some_and(is_reported);
         let may_be_fixed = replaces_harmful_secret
             || (is_responsible && self.may_be_fixed_by_secret())
             || (failure.cause == Cause::Rejected && self.ends_rejection(group));

@@ -393,7 +393,9 @@ impl Disruption {
             }
             (Need::Restart, Some(slot)) => slot == Slot::Restart,
             // The state must record how many Pods worked before.
-            (Need::Secrets, Some(_)) => facts.floor == SecretFloor::Met && !facts.is_being_replaced,
+            (Need::Secrets, Some(_)) => {
+                facts.floor == SecretFloor::Met && !facts.update_holds_secrets
+            }
         };
         has_slot || self.exemption(need, facts).is_some()
     }
@@ -407,7 +409,7 @@ impl Disruption {
         facts.secrets == SecretProgress::Waiting
             && self.exemption(Need::Secrets, facts).is_none()
             && facts.floor != SecretFloor::Missed
-            && !facts.is_being_replaced
+            && !facts.update_holds_secrets
     }
 
     /// Returns whether the program worked until it loaded a Secret, and has not recovered.
@@ -503,7 +505,7 @@ impl Disruption {
         let restart_waits = facts.wants_restart && !self.permits(Need::Restart, facts);
         let secrets_wait = facts.secrets == SecretProgress::Waiting
             && !self.permits(Need::Secrets, facts)
-            && !facts.is_being_replaced;
+            && !facts.update_holds_secrets;
         if !restart_waits && !secrets_wait {
             return None;
         }

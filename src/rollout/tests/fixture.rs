@@ -117,6 +117,7 @@ pub fn new_pod() -> Fixture {
         stage: Stage::Proven,
         canary: None,
         is_release: false,
+        released_revision: None,
         secret_floor: None,
         rejection: None,
         warnings: Vec::new(),

@@ -50,6 +50,7 @@ pub(super) fn group() -> Group {
             was_down: false,
         }),
         is_release: false,
+        released_revision: None,
         rows: [
             (PodId::of("a"), row(target, Some(Slot::Reload))),
             (PodId::of("b"), row(stable, None)),

@@ -89,6 +89,7 @@ fn state(line: usize, stage: Stage) -> RolloutState {
             was_down: line == 5,
         }),
         is_release: line == 6,
+        released_revision: None,
         secret_floor: Some(2),
         rejection: Some((pod, rejection)),
         warnings: vec!["a warning".into()],

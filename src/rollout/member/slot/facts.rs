@@ -27,8 +27,8 @@ pub struct Facts {
     pub is_available: bool,
     /// Whether the program has failed to start with some revision.
     pub has_failed_start: bool,
-    /// Whether the workload's controller is about to replace the Pod.
-    pub is_being_replaced: bool,
+    /// Whether a rolling update is about to replace the Pod, which must not load the Secrets of that release.
+    pub update_holds_secrets: bool,
 
     // The needs.
     /// Whether a planned restart is waiting or draining.
@@ -153,10 +153,12 @@ impl Member {
             is_listed: self.roster.get(self.config.id).is_some(),
             is_available: self.is_available(),
             has_failed_start: self.failed_start.is_some(),
-            is_being_replaced: self.is_being_replaced(),
+            update_holds_secrets: self.update_holds_secrets(),
             wants_restart: self.local.wants_restart,
             secrets: self.local.secrets,
-            needs_restart: self.needs_restart,
+            needs_restart: self
+                .needs_restart
+                .filter(|it| !self.is_follower_rollback(*it)),
             attempt_since: self.state.attempt().map(|attempt| attempt.since),
             is_written: self.written() == self.attempted(),
             ready_since: self.ready_since(),

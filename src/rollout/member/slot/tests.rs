@@ -47,7 +47,7 @@ impl Case {
                 is_listed: true,
                 is_available: true,
                 has_failed_start: false,
-                is_being_replaced: false,
+                update_holds_secrets: false,
                 wants_restart: false,
                 secrets: Settled,
                 needs_restart: None,
@@ -263,7 +263,7 @@ fn secrets_take_slot_after_release_delay() {
         ("after the delay", |c| c.at(5).facts.secrets = Waiting, take),
         ("budget exhausted", |c| c.peer_holds(Reload).facts.secrets = Waiting, none),
         ("below the floor", |c| _ = c.with(|it| (it.secrets, it.floor) = (Waiting, SecretFloor::Missed)), none),
-        ("being replaced", |c| _ = c.with(|it| (it.secrets, it.is_being_replaced) = (Waiting, true)), none),
+        ("being replaced", |c| _ = c.with(|it| (it.secrets, it.update_holds_secrets) = (Waiting, true)), none),
         ("exempt", |c| c.fails().facts.secrets = Waiting, none),
     ]);
 }

@@ -47,12 +47,16 @@ fn early_exit_switches_to_other_revision() {
     }
 }
 
-/// A Pod of a new template uses the stable revision only in place of a failed revision.
+/// A Pod of a new template uses the stable revision only in place of a failed revision, or of an edit that arrived
+/// after the rolling update.
 #[test]
 fn new_template_starts_with_edit_unless_failed() {
     table! { |pod| pod.revision();
         "the edit has had no canary": updated_pod().edit(B).start() => B;
         "the program exits with it": updated_pod().edit(B).start().fails(Exit) => B;
+        "an exit after the update": updated_pod().edit(B).start().update_ends().wait(DELAY).fails(Exit) => B;
+        "an exit with a later edit": updated_pod().edit(B).start().update_ends().wait(DELAY).edit(C).fails(Exit) => A;
+        "an edit during the update": updated_pod().edit(B).start().edit(C).update_ends().wait(DELAY).fails(Exit) => C;
         "the edit has failed": updated_pod().edit(B).fails_on(PEER, Exit).start() => A;
     }
 }

@@ -120,3 +120,19 @@ fn unhealthy_follower_needs_slot_to_restart() {
         "the same, if the edit failed on a peer": unready().ready(THIRD) => After(WINDOW);
     }
 }
+
+/// In a group that elects a leader, a follower writes the files of its return even if the group cannot afford their
+/// restart.
+#[test]
+fn follower_keeps_return_despite_unavailable_peer() {
+    let returns = |pod: Fixture| {
+        let failed = pod.works().unready(PEER).fails_on(PEER, Exit);
+        let is_rollback = failed.attempt().rollback.is_some();
+        if is_rollback { failed.writes() } else { failed }.wants_restart()
+    };
+    table! { |pod| pod.time_until(|it| it.revision() == A && it.member().may_restart());
+        "a follower": returns(follower().follows()) => After(TIMEOUT);
+        "the leader, which works with the edit": returns(follower().leads()) => Never;
+        "no election": returns(follower()) => Never;
+    }
+}

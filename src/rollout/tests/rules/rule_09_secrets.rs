@@ -93,7 +93,7 @@ fn harmful_secret_stops_working_members() {
     }
 }
 
-/// A working Pod that a rolling update is about to replace loads no Secret.
+/// A working Pod that a rolling update is about to replace loads no Secret of that release.
 #[test]
 fn pod_awaiting_replacement_loads_no_secret() {
     let paused = |pod: Fixture| pod.workload(|it| it.update = Some(crate::Update::Paused));
@@ -103,5 +103,21 @@ fn pod_awaiting_replacement_loads_no_secret() {
         "old template, down": down().update_begins(NEW) => true;
         "the update is paused": paused(working().update_begins(NEW)) => true;
         "new template": updated_pod().start().works() => true;
+    }
+}
+
+/// It loads a later change after `rollout-timeout`.
+#[test]
+fn renewal_outlasts_stalled_update() {
+    let stalled = |seconds| working().update_begins(NEW).wait(secs(seconds));
+    let changes_file = |pod: Fixture| pod.local(|it| it.secret_changes += 1).secret_is(Waiting);
+    table! { admits;
+        "a Secret of the release": stalled(9).new_secret() => Never;
+        "a later Secret": stalled(10).new_secret() => After(TIMEOUT);
+        "a second renewal does not restart the wait": stalled(10).new_secret().wait(TIMEOUT / 2).new_secret() => After(TIMEOUT / 2);
+        "a watched file of the release": changes_file(stalled(119)) => Never;
+        "a later watched file": changes_file(stalled(120)) => After(TIMEOUT);
+        "another release follows the Secret": stalled(10).new_secret().update_begins("third") => Never;
+        "each renewal waits": stalled(10).new_secret().wait(TIMEOUT).secret_is(Settled).new_secret() => After(TIMEOUT);
     }
 }

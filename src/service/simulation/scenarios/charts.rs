@@ -1,10 +1,13 @@
 //! Runs the scenarios of existing charts: releases, undos, the kubelet's probes and Secrets.
 
 use super::faults::{group, success};
+use crate::secs;
 use crate::world::Edit::{
     New, Newer, Old, OutOfMemory, Rejected, StartOnly, Typo, Unhealthy, Unready,
 };
-use crate::world::{CHART, Change, Image, Reload, Setup, Strategy, World, pod_name};
+use crate::world::{
+    CHART, Change, Channel, Image, Reload, SecretSource, Setup, Strategy, World, pod_name,
+};
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{Problem, Wait};
 
@@ -339,4 +342,87 @@ fn secret_gives_only_harmless_edit_another_canary() {
         world.assert_settles(Failed, Old);
         assert_eq!(world.log.selectors(edit).len(), canaries, "{edit:?}");
     }
+}
+
+/// Renews the Secret after an image that cannot be pulled has stalled the update for this many seconds.
+fn renewed_during_stall(secret: SecretSource, stalled_for: u64, renewal: Change) -> World {
+    let mut world = World::new(Setup { secret, ..CHART });
+    world.change(Change::Image(Image::Missing));
+    world.run(stalled_for);
+    world.change(renewal);
+    world.settle();
+    world
+}
+
+fn secret_versions(world: &World) -> Vec<usize> {
+    let programs = world.active().filter_map(|(_, pod)| pod.program());
+    programs.map(|it| it.content.secret).collect()
+}
+
+#[test]
+fn certificate_is_renewed_during_stalled_update() {
+    for (secret, stalled_for) in [(SecretSource::Files, 20), (SecretSource::Watch, 130)] {
+        let mut world = renewed_during_stall(secret, stalled_for, Change::Secret);
+        assert_eq!(secret_versions(&world), [1, 1, 1], "{secret:?}");
+        assert_eq!(world.log.fewest_working, Some(3));
+        assert_eq!(world.errors(0), [""; 0]);
+    }
+}
+
+#[test]
+fn bad_renewal_during_stalled_update_stops_at_first_pod() {
+    let world = renewed_during_stall(SecretSource::Files, 20, Change::BadSecret);
+    assert_eq!(world.log.fewest_working, Some(2));
+}
+
+#[test]
+fn old_pods_ignore_late_secret_of_release() {
+    // The kubelet updates a volume long after the release.
+    for (secret, stalled_for) in [(SecretSource::Files, 5), (SecretSource::Watch, 90)] {
+        let world = renewed_during_stall(secret, stalled_for, Change::BadSecret);
+        assert_eq!(world.log.fewest_working, Some(3), "{secret:?}");
+    }
+}
+
+#[test]
+fn old_pods_ignore_secret_of_second_release() {
+    let mut world = renewed_during_stall(SecretSource::Files, 20, Change::Secret);
+    world.change(Change::BadSecret);
+    world.run(1);
+    world.change(Change::Image(Image::V2));
+    world.settle();
+    assert_eq!(world.log.fewest_working, Some(3));
+}
+
+#[test]
+fn late_report_of_secret_retries_no_edit() {
+    let mut world = World::new(Setup {
+        secret: SecretSource::Files,
+        ..CHART
+    });
+    // This Pod observes the Secret only after the canary has failed with it.
+    let channel = Channel::ConfigMaps as usize;
+    world.pods[0].stalled_until[channel] = world.now + secs(600);
+    world.change(Change::Edit(Unhealthy));
+    world.change(Change::Secret);
+    world.within(60, |it| it.group().failure().is_some());
+    world.pods[0].stalled_until[channel] = world.now;
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(Unhealthy).len(), 1);
+    assert!(world.excuses().is_empty());
+}
+
+/// Until the canary has recovered, a renewal cannot be distinguished from this fix. See `Excuse::LateSecret`.
+#[test]
+fn immediate_fix_of_secret_retries_edit() {
+    let mut world = World::new(Setup {
+        secret: SecretSource::Files,
+        ..CHART
+    });
+    world.change(Change::Edit(New));
+    world.change(Change::BadSecret);
+    world.within(60, |it| it.group().failure().is_some());
+    world.run(1);
+    world.change(Change::Secret);
+    world.assert_settles(Complete, New);
 }

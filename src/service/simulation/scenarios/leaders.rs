@@ -5,7 +5,7 @@ use kubesup_rollout::{Stage, Verdict};
 
 use super::faults::success;
 use crate::world::Edit::{CrashesLeader, HangsLeader, NeedsV2, New, Old, Rejected, Typo};
-use crate::world::{Change, Edit, Image, Reload, SETUP, Setup, World};
+use crate::world::{Change, Edit, Excuse, Image, Reload, SETUP, Setup, World};
 
 /// A singleton worker, whose followers are healthy without a leader.
 const WORKER: Setup = Setup {
@@ -200,4 +200,23 @@ fn typo_just_after_good_release_keeps_release() {
     world.change(Change::Edit(Typo));
     world.within(100, |it| stable(it) == NeedsV2 && is_led_with(it, NeedsV2));
     assert!(world.log.selectors(Old).is_empty());
+}
+
+#[test]
+fn follower_leaves_failed_edit_despite_unavailable_peer() {
+    let mut world = World::new(Setup {
+        replicas: 4,
+        min_ready_seconds: 10,
+        ..WORKER
+    });
+    world.change(Change::Edit(CrashesLeader));
+    world.within(600, |it| it.group().failure().is_some());
+    let (returned, _) = world.active().find(|it| it.1.files() == Some(Old)).unwrap();
+    world.change(Change::Break(returned));
+    world.within(900, |it| {
+        let mut pods = it.working();
+        it.working().count() == 3 && pods.all(|pod| pod.loaded() == Some(Old))
+    });
+    world.settle();
+    assert!(!world.excuses().contains(&Excuse::UnavailablePeer));
 }

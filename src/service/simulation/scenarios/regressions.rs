@@ -558,3 +558,50 @@ fn pod_broken_by_secret_keeps_slot_while_edit_is_checked() {
     world.change(Change::Edit(New));
     world.within(10, |it| it.log.selectors(New).len() == 1);
 }
+
+/// Seed 704987 of an earlier generator. The typo reaches only starting Pods, whose template has no stable revision yet.
+#[test]
+fn starting_pods_avoid_typo_that_follows_release() {
+    let mut world = World::new(Setup {
+        replicas: 1,
+        budget: Count(2),
+        reload: Reload::Signal,
+        has_package: false,
+        has_check: false,
+        has_health_check: false,
+        probe_target: ProbeTarget::Program,
+        probe: secs(5),
+        ..BASE
+    });
+    for (change, milliseconds) in [
+        (Change::Release(NeedsV2, Image::V2), 24_390),
+        (Change::CrashLoop(1), 35_610),
+        (Change::Scale(3), 4_120),
+        (Change::Edit(Typo), 0),
+    ] {
+        world.change(change);
+        world.advance(Duration::from_millis(milliseconds), |_| false);
+    }
+    world.within(60, |it| it.working().count() == 2);
+    world.settle();
+    assert!(world.excuses().is_empty());
+}
+
+/// Seed 7700216 of an earlier generator, which found a bug in the guarantee. A refused edit is retried every ten minutes
+/// by design, but the guarantee allowed four attempts. Other schedules end before the fifth. In this one, the late reload
+/// of the first edit counted as another attempt.
+#[test]
+fn refused_edit_is_retried_every_ten_minutes() {
+    let mut world = World::new(Setup {
+        replicas: 1,
+        has_canary: false,
+        check_time: Duration::from_millis(300),
+        ..BASE
+    });
+    world.change(Change::Edit(Unready));
+    world.advance(Duration::from_millis(120), |_| false);
+    world.change(Change::Edit(Typo));
+    world.run(2 * 3600);
+    assert!((12..=14).contains(&world.log.selectors(Typo).len()));
+    assert_eq!(world.log.fewest_working, Some(1));
+}

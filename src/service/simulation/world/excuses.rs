@@ -1,7 +1,7 @@
 //! Defines the situations in which a guarantee does not hold. `docs/explanation/rollout-guarantees.md` describes each.
 //!
-//! An excuse depends only on the schedule, the programs and the requests in flight, and never on a service's status. It
-//! counts only if a guarantee would be violated.
+//! An excuse needs a cause in the schedule, the programs or the requests in flight. A service's status or the rollout state
+//! can rule an excuse out, but never provides one. An excuse counts only if a guarantee would be violated.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub enum Excuse {
     JustReady,
     /// The canary disappears before it reports a result.
     LostCanary,
-    /// A Pod reports a Secret only after the canary has failed with it, so the Secret looks like a fix.
+    /// A Secret changes after the canary has received the edit, and before it has recovered, so it looks like a fix.
     LateSecret,
     /// A Secret has waited for `rollout-timeout`.
     OverdueSecret,
@@ -205,6 +205,9 @@ impl World {
             {
                 false
             }
+            Excuse::StalledUpdate if guarantee == UpToDate && !self.has_secret_of_release() => {
+                false
+            }
             Excuse::StalledUpdate => {
                 let is_last = pod.is_some_and(|it| self.fails_with_release(it));
                 setup.has_canary && (self.is_updating() || (guarantee == RollsBack && is_last))
@@ -275,7 +278,7 @@ impl World {
             Excuse::NoWitness
                 if setup.has_canary && matches!(latest, Edit::Typo | Edit::ReloadOnly) =>
             {
-                pod.is_some_and(|it| self.lacks_stable_revision(it))
+                false
             }
             Excuse::NoWitness => self.lacks_witness(pod),
             Excuse::Coincidence => self.is_coincidence(),
@@ -325,6 +328,22 @@ impl World {
         has_edit(pod) || (is_release && history.files.iter().all(|it| *it == latest))
     }
 
+    /// Returns whether the latest Secret arrived before the Pod template, or so soon after it that it can be a part of
+    /// the release.
+    fn has_secret_of_release(&self) -> bool {
+        let window = secs(if self.setup.secret == SecretSource::Watch {
+            120
+        } else {
+            10
+        });
+        let is_secret = |it| matches!(it, Change::Secret | Change::BadSecret);
+        self.history.templates.last().is_some_and(|(at, _)| {
+            // A member can observe the template late.
+            let end = *at + window + secs(11) + self.setup.latency * 12;
+            self.secret() > 0 && !self.history.has(end, is_secret)
+        })
+    }
+
     fn has_secret_during_failure(&self) -> bool {
         let history = &self.history;
         let since = history
@@ -334,7 +353,10 @@ impl World {
             .failed_at
             .get(&self.latest())
             .is_some_and(|at| since <= *at)
-            && history.has(since, |it| it == Change::Secret)
+            && history.tried_at.get(&self.latest()).is_some_and(|at| {
+                let since = since.max(at.saturating_sub(self.view_delay()));
+                history.has(since, |it| it == Change::Secret)
+            })
     }
 
     fn awaits_peer(&self, guarantee: Guarantee, pod: Option<&Pod>) -> bool {
@@ -346,9 +368,15 @@ impl World {
                     && has_faulty_pod
                     && self.history.targets.iter().any(|it| !self.is_good(*it))
             }
-            // A follower works with an edit that would harm it as the leader, so its restart must wait.
+            // The rollout waits before it reaches the leader, so nothing shows yet that the edit would harm a leader.
             RollsBack => {
-                has_faulty_pod && pod.is_some_and(|it| self.has_worked(it, self.setup.long()))
+                has_faulty_pod
+                    && self
+                        .state
+                        .group
+                        .as_ref()
+                        .is_none_or(|it| it.failure().is_none())
+                    && pod.is_some_and(|it| self.has_worked(it, self.setup.long()))
             }
             _ => {
                 let needs_peers = self.setup.reload == Reload::Restart || self.secret() > 0;
@@ -472,21 +500,6 @@ impl World {
             && files.last().is_some_and(|it| {
                 it.harms_only_leader() && !self.is_rejected(*it) && has_arrived(*it)
             })
-    }
-
-    /// Returns whether the latest edit has reached only starting or failing Pods, whose template arrived with another
-    /// edit that has not worked for long. The stable revision then still belongs to the previous template.
-    fn lacks_stable_revision(&self, pod: &Pod) -> bool {
-        let (new, old): (Vec<_>, Vec<_>) =
-            self.pods.iter().partition(|it| it.template == pod.template);
-        let (latest, released) = (Some(self.latest()), new[0].history.files.first().copied());
-        pod.history.recovered_at.is_zero()
-            && released != latest
-            && old.iter().any(|it| it.history.proven.is_some())
-            && old.iter().all(|it| it.history.proven != released)
-            && new
-                .iter()
-                .all(|it| it.history.proven.is_none() && it.history.witnessed != latest)
     }
 
     /// Returns whether the program has started, or is about to start, with the latest edit and Secret.

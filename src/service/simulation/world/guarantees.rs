@@ -35,7 +35,8 @@ pub enum Guarantee {
     NoSecretRollback,
     /// Without the canary, a Pod never rolls back past a revision that has long worked.
     NoDeepRollback,
-    /// Without the canary, a bad edit disrupts a working program at most four times.
+    /// Without the canary, a bad edit disrupts a working program at most four times. A program that refuses the reload
+    /// keeps working, and gets further attempts, at least ten minutes apart.
     BoundedRetries,
     /// At most one program is promoted.
     OneLeader,
@@ -217,13 +218,9 @@ impl World {
         let is_harmful = is_edit && edit.is_bad() && !self.is_ignored(edit);
         if !self.setup.has_canary {
             if is_harmful && self.has_worked(pod, self.setup.long()) {
-                self.pods[index].history.setbacks += 1;
+                self.check_retry(index, edit, disruption);
             }
-            return self.require(
-                Guarantee::BoundedRetries,
-                Some(index),
-                self.pods[index].history.setbacks <= 4,
-            );
+            return;
         }
         // A Pod on which an edit has failed returns without a slot.
         if is_return && is_edit && pod.history.has_suffered {
@@ -236,6 +233,9 @@ impl World {
             let left = self.history.canaries.entry(edit).or_default();
             let holds = *left > 0;
             *left -= i32::from(holds);
+            if holds {
+                self.history.tried_at.insert(edit, self.now);
+            }
             self.require(Guarantee::OneCanary, Some(index), holds);
         }
         let history = &mut self.pods[index].history;
@@ -262,6 +262,16 @@ impl World {
                 serving + budget > self.spec.replicas,
             );
         }
+    }
+
+    /// Checks another attempt of a bad edit on a working Pod without the canary.
+    fn check_retry(&mut self, index: usize, edit: Edit, disruption: Disruption) {
+        let (now, setbacks) = (self.now, &mut self.pods[index].history.setbacks);
+        let is_refused = edit == Edit::Typo && disruption == Disruption::Reload;
+        let has_paused = setbacks.last().is_some_and(|at| *at + secs(600) <= now);
+        setbacks.push(now);
+        let holds = setbacks.len() <= 4 || (is_refused && has_paused);
+        self.require(Guarantee::BoundedRetries, Some(index), holds);
     }
 
     /// Returns whether the check of every Pod rejects the edit.
@@ -437,8 +447,10 @@ impl World {
     /// Returns whether more time after the last change is unlikely to change the result.
     fn may_end(&self, elapsed: Duration) -> bool {
         // Without the canary, a Pod that has rolled back tries the edit again after a long pause.
-        let may_retry =
-            elapsed < HORIZON / 2 && self.active().any(|(_, pod)| pod.history.setbacks > 0);
+        let may_retry = elapsed < HORIZON / 2
+            && self
+                .active()
+                .any(|(_, pod)| !pod.history.setbacks.is_empty());
         let is_excused = |(guarantee, pod)| {
             elapsed > self.setup.timeout * 8 && self.excuse(guarantee, pod).is_some()
         };

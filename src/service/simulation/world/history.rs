@@ -38,6 +38,8 @@ pub struct History {
     pub canaries: BTreeMap<Edit, i32>,
     /// The edits that were on a Pod when it disappeared, or on a recently restarted container when it exited.
     pub lost: BTreeSet<Edit>,
+    /// When each bad edit last reached a working program as its canary.
+    pub tried_at: BTreeMap<Edit, Duration>,
     /// The bad edits that reached a Pod just as it began to work.
     pub early: BTreeSet<Edit>,
     /// The last time at which a program did not work with each edit on disk.
@@ -109,8 +111,8 @@ pub struct PodHistory {
     pub reported_secret: usize,
     pub disrupted_at: Duration,
     pub disrupted_until: Duration,
-    /// How often a bad edit has replaced a working one since the last change.
-    pub setbacks: u32,
+    /// The times at which a bad edit has replaced a working one since the last change.
+    pub setbacks: Vec<Duration>,
     /// Whether the last reload or restart only changed the role.
     pub is_changing_role: bool,
     /// Whether it was a restart that began while the Pod did not work, or had only just begun to work.
@@ -133,7 +135,7 @@ impl World {
     pub(super) fn track_change(&mut self, change: Change) {
         self.history.changes.push((self.now, change));
         for pod in &mut self.pods {
-            pod.history.setbacks = 0;
+            pod.history.setbacks.clear();
         }
         match change {
             Change::Scale(replicas) => {
