@@ -10,10 +10,14 @@ pub mod wrap;
 
 use std::time::Duration;
 
+use kubesup_service::status_body::StatusBody;
 use kubesup_settings::printable;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+/// The displayed fields of `/v1/status`.
+pub type Status = StatusBody<Value>;
 
 /// The layout of `status` and `history`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +59,16 @@ fn escaped(value: &Value) -> Value {
 /// Returns the name that a response uses for an enum variant, such as `roll_back`.
 pub fn name(variant: impl Serialize) -> String {
     json!(variant).as_str().unwrap_or_default().to_owned()
+}
+
+/// Returns the name of the Pod, without its namespace.
+fn pod_name(status: &Status) -> &str {
+    let pod = status
+        .pod
+        .as_deref()
+        .or(status.service_group.as_deref())
+        .unwrap_or_default();
+    pod.split_once('/').map_or(pod, |(_, name)| name)
 }
 
 /// Formats the time between two Unix timestamps as `12s`, `5m`, `3h` or `2d`.

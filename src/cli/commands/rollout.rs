@@ -15,7 +15,7 @@ use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
 use kubesup_rollout::{CommandError, Patch, RolloutPhase, RolloutState, Verdict};
 use kubesup_settings::printable;
-use progress::{POLL_INTERVAL, print_failure, print_new, print_text};
+use progress::{POLL_INTERVAL, print_failure, print_new, print_text, quote};
 use report::{Owner, Report};
 use selected::SelectedGroup;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -202,7 +202,7 @@ async fn poll(
                 }
                 if !printed.contains(&line) {
                     Box::pin(group.add_details(&mut report)).await;
-                    let mut lines = failure::quote(&pod, &report.details.program_error);
+                    let mut lines = quote(&pod, &report.details.program_error);
                     lines.push(line);
                     print_new(lines, printed)?;
                 }

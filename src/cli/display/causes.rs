@@ -5,8 +5,7 @@ use std::fmt;
 
 use kubesup_service::status_body::CheckBody;
 
-use super::changes;
-use super::status::{Status, name};
+use super::{Status, changes, pod_name};
 use crate::commands::rollout::program_error::program_error;
 
 /// The number of lines of a program's error in a cause. The very last line is often only a summary, as with `nginx -t`.
@@ -78,10 +77,10 @@ pub(super) fn shared(all: &[Status]) -> Vec<(Cause<'_>, Vec<&str>)> {
                     if !cause.repeats(known) {
                         *known = cause;
                     }
-                    pods.push(name(status));
+                    pods.push(pod_name(status));
                     pods.dedup();
                 }
-                None => shared.push((cause, vec![name(status)])),
+                None => shared.push((cause, vec![pod_name(status)])),
             }
         }
     }
@@ -107,7 +106,8 @@ fn cause<'a>(status: &Status, check: &'a CheckBody, reason: &'a str) -> Cause<'a
         _ => (None, reason),
     };
     let error = failure.and_then(|it| it.reason.as_deref()).unwrap_or(error);
-    let is_own = failure.is_some_and(|it| it.pod.as_deref().is_none_or(|pod| pod == name(status)));
+    let is_own =
+        failure.is_some_and(|it| it.pod.as_deref().is_none_or(|pod| pod == pod_name(status)));
     let complete = if is_own {
         complete_error(status, error)
     } else {

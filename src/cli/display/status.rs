@@ -4,16 +4,13 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use kubesup_service::status_body::{CheckBody, RevisionBody, RolloutBody, StatusBody, WatchBody};
+use kubesup_service::status_body::{CheckBody, RevisionBody, RolloutBody, WatchBody};
 use kubesup_settings::printable;
 
 use super::causes::{self, Cause};
 use super::changes;
 use super::table::{Cell, ColorMode, Tone, cell, colored, plain, table};
-use super::{Width, age, ago};
-
-/// The displayed fields of `/v1/status`.
-pub type Status = StatusBody<serde_json::Value>;
+use super::{Status, Width, age, ago, pod_name};
 
 /// The time without contact with the API server after which `kubesup status` reports a watch as stale.
 ///
@@ -106,21 +103,11 @@ fn latest_cell(status: &Status, width: Width) -> Cell {
     }
 }
 
-/// Returns the name of the Pod, without its namespace.
-pub(super) fn name(status: &Status) -> &str {
-    let pod = status
-        .pod
-        .as_deref()
-        .or(status.service_group.as_deref())
-        .unwrap_or_default();
-    pod.split_once('/').map_or(pod, |(_, name)| name)
-}
-
 fn row(status: &Status, most_common: &str, now: u64, width: Width, has_leader: bool) -> Vec<Cell> {
     let since = |time: Option<u64>| time.map(|time| ago(time, now)).unwrap_or_default();
     let leader = status.leader.as_ref();
     let mut cells = vec![
-        plain(name(status)),
+        plain(pod_name(status)),
         if status.phase == UNKNOWN_PHASE {
             cell("?", Tone::Error)
         } else if status.ready && status.health_unchecked {

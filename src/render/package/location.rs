@@ -57,6 +57,15 @@ impl fmt::Display for Location {
     }
 }
 
+/// Formats the known parts of a position, to follow a [`Location`].
+pub(crate) fn position(line: Option<usize>, column: Option<usize>) -> String {
+    match (line, column) {
+        (Some(line), Some(column)) => format!(", line {line}, column {column}"),
+        (Some(line), None) => format!(", line {line}"),
+        _ => String::new(),
+    }
+}
+
 /// An error or a warning that can identify the input to fix.
 pub trait Located: fmt::Display {
     /// Returns the input, or `None` if no single input is the cause.

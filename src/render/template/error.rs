@@ -9,12 +9,12 @@ use super::limits::Exceeded;
 use super::nesting::LIMIT;
 use super::scan::mustaches;
 use crate::package::Source;
-use crate::package::location::{Located, Location};
+use crate::package::location::{Located, Location, position};
 use crate::package::problems::truncate_middle;
 
 /// An error from parsing or rendering a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}{origin}{}: {kind}", kind.prefix(), at(*line, *column))]
+#[error("{}{origin}{}: {kind}", kind.prefix(), position(*line, *column))]
 pub struct TemplateError {
     origin: Location,
     /// The 1-based line number.
@@ -104,15 +104,6 @@ impl ErrorKind {
 
 const INVALID_SYNTAX: &str = "invalid Handlebars syntax; if the braces are meant for the program, move the file to \
     kubesup.dev/files, or put the text between {{{{raw}}}} and {{{{/raw}}}}";
-
-/// Formats the known parts of a position, to follow an origin.
-pub(super) fn at(line: Option<usize>, column: Option<usize>) -> String {
-    match (line, column) {
-        (Some(line), Some(column)) => format!(", line {line}, column {column}"),
-        (Some(line), None) => format!(", line {line}"),
-        _ => String::new(),
-    }
-}
 
 impl Located for TemplateError {
     fn marked(&self) -> String {

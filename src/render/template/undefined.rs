@@ -9,10 +9,9 @@ use std::sync::{Mutex, PoisonError};
 use handlebars::{Context, RenderContext, ScopedJson};
 use serde_json::Value;
 
-use super::error::at;
 use super::scan::mustaches;
 use super::shadowed::RootArgument;
-use crate::package::location::Location;
+use crate::package::location::{Location, position};
 use crate::package::problems::{MAX_MESSAGE_CHARS, MAX_PROBLEMS};
 use crate::package::{Hook, Package, Source};
 
@@ -31,7 +30,7 @@ pub struct UndefinedRef {
     "{origin}{}: {{{{{path}}}}} is not defined in the configuration or the template context; fix the name, or use \
      \\{{{{{path}}}}} to output literal braces; provide a file in another template language through \
      kubesup.dev/files, which kubesup does not render",
-    at(*line, None)
+    position(*line, None)
 )]
 pub struct UndefinedValue {
     /// The template's file, or its object and key.

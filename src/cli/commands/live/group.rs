@@ -20,9 +20,8 @@ use super::selection::select;
 use crate::ProcessEnv;
 use crate::commands::failure::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, print_error};
 use crate::display::changes::{lines, parse_history};
-use crate::display::status::{self, Status};
 use crate::display::table::ColorMode;
-use crate::display::{self, Width};
+use crate::display::{self, Status, Width, status};
 
 /// The maximum number of Pods queried concurrently.
 ///

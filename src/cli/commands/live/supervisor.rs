@@ -9,7 +9,7 @@ use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, Response, se
 use super::locate;
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
-use crate::display::status::Status;
+use crate::display::Status;
 
 /// A client for the local supervisor.
 pub(super) struct Supervisor {

@@ -6,6 +6,7 @@ use kubesup_settings::names::is_name;
 use kubesup_settings::{ObjectKind, printable};
 
 use super::changed_keys::ChangedKeys;
+use super::progress::quote;
 use super::report::Report;
 use super::unready::{Blocked, UnreadyPod};
 
@@ -268,12 +269,6 @@ fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<
         lines.push(format!("For details, run kubectl logs {pod}."));
     }
     lines
-}
-
-/// Returns a Pod's output as escaped lines. Their prefix distinguishes them from the command's own lines.
-pub(super) fn quote(pod: &str, output: &[impl AsRef<str>]) -> Vec<String> {
-    let lines = output.iter().map(|it| format!("[{pod}] {}", it.as_ref()));
-    lines.map(|it| printable::line(&it).into_owned()).collect()
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.

@@ -3,6 +3,8 @@
 use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
 
+use kubesup_settings::printable;
+
 use crate::StartError;
 use crate::commands::inspect::print;
 use crate::display::wrap;
@@ -14,6 +16,12 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a step of `kubesup rollout status --wait` lasts before the command gives advice.
 pub(super) const LONG_WAIT: Duration = Duration::from_secs(60);
+
+/// Returns a Pod's output as escaped lines. Their prefix distinguishes them from the command's own lines.
+pub(super) fn quote(pod: &str, output: &[impl AsRef<str>]) -> Vec<String> {
+    let lines = output.iter().map(|it| format!("[{pod}] {}", it.as_ref()));
+    lines.map(|it| printable::line(&it).into_owned()).collect()
+}
 
 /// Prints the lines that the previous poll did not have.
 pub(super) fn print_new(lines: Vec<String>, previous: &mut Vec<String>) -> Result<(), StartError> {

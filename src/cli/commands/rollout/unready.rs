@@ -8,9 +8,8 @@ use kubesup_service::history::Change;
 use kubesup_service::status_body::StatusBody;
 use kubesup_settings::printable;
 
-use super::failure::quote;
 use super::program_error::{last_crash, last_lines, last_output};
-use super::progress::LONG_WAIT;
+use super::progress::{LONG_WAIT, quote};
 
 /// How long a new Pod's program can stay down before `kubesup rollout status --wait` fails, unless `rollout-timeout` is
 /// shorter.
