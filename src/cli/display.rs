@@ -19,6 +19,18 @@ use serde_json::{Value, json};
 /// The displayed fields of `/v1/status`.
 pub type Status = StatusBody<Value>;
 
+/// The status of a Pod, or the reason why it is unknown.
+pub type PodStatus = Result<Status, FailedQuery>;
+
+/// A failed query for the status of a Pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailedQuery {
+    /// The name of the Pod, without its namespace.
+    pub pod: String,
+    /// The reason.
+    pub message: String,
+}
+
 /// The layout of `status` and `history`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Width {

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use kubesup_lifecycle::status::Phase;
 use kubesup_render::package::binds;
 use kubesup_service::snapshot::Snapshot;
+use kubesup_service::status_body::CheckName;
 use kubesup_settings::Topology;
 use kubesup_settings::names::ROLE_LABEL;
 use kubesup_settings::printable;
@@ -16,7 +17,7 @@ use kubesup_state::{Progress, WatchKey};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
     /// The name in the report.
-    pub name: &'static str,
+    pub name: CheckName,
     /// The truncated failure reasons. Empty if the check passes.
     pub reasons: Vec<String>,
     /// Whether a failure makes the service not ready.
@@ -46,9 +47,9 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
         requirement: Requirement::Informational,
     };
     let mut checks = vec![
-        required("synced", synced(snapshot)),
+        required(CheckName::Synced, synced(snapshot)),
         Check {
-            name: "binds",
+            name: CheckName::Binds,
             reasons: binds(snapshot),
             requirement: if snapshot.waiting_for_binds {
                 Requirement::Required
@@ -56,34 +57,34 @@ pub fn checks(snapshot: &Snapshot) -> Vec<Check> {
                 Requirement::Informational
             },
         },
-        required("rendered", rendered(snapshot)),
-        required("running", running(snapshot)),
-        required("healthy", healthy(snapshot)),
-        informational("watches", watches(snapshot)),
-        informational("config", config(snapshot)),
+        required(CheckName::Rendered, rendered(snapshot)),
+        required(CheckName::Running, running(snapshot)),
+        required(CheckName::Healthy, healthy(snapshot)),
+        informational(CheckName::Watches, watches(snapshot)),
+        informational(CheckName::Config, config(snapshot)),
     ];
     let missing_members = snapshot.missing_members.clone();
-    checks.extend(missing_members.map(|reason| required("members", vec![reason])));
+    checks.extend(missing_members.map(|reason| required(CheckName::Members, vec![reason])));
     // Informational, because a failover must not remove all endpoints. `running` covers a program that waits for a
     // leader.
-    checks.extend(leader(snapshot).map(|reasons| informational("leader", reasons)));
+    checks.extend(leader(snapshot).map(|reasons| informational(CheckName::Leader, reasons)));
     if snapshot.has_stale_leader_label() {
         // Without the API server, only the readiness probe can remove this Pod from the leader's Service.
         let reason =
             format!("this Pod is not the leader, but still has the label {ROLE_LABEL}=leader");
-        checks.push(required("role", vec![reason]));
+        checks.push(required(CheckName::Role, vec![reason]));
     }
     if let Some(wait) = snapshot.restart_wait {
         let reason = format!("{wait}, so the program has its previous values and endpoints");
-        checks.push(informational("restart", vec![reason]));
+        checks.push(informational(CheckName::Restart, vec![reason]));
     }
     if let Some(error) = &snapshot.suitability_error {
         let reason = format!("the suitability hook failed, using 0: {error}");
-        checks.push(informational("suitability", vec![reason]));
+        checks.push(informational(CheckName::Suitability, vec![reason]));
     }
     checks.extend(snapshot.rollout.as_ref().map(|rollout| {
         let reasons = rollout.body.failure.iter().chain(&rollout.body.errors);
-        informational("rollout", reasons.cloned().collect())
+        informational(CheckName::Rollout, reasons.cloned().collect())
     }));
     checks
 }
@@ -101,7 +102,7 @@ pub fn report(checks: &[Check], audience: Audience) -> String {
     for check in checks {
         // Writing to a String cannot fail.
         let _ = if check.reasons.is_empty() {
-            writeln!(report, "[+]{} ok", check.name)
+            writeln!(report, "[+]{} ok", check.name.as_str())
         } else {
             let suffix = if check.requirement == Requirement::Informational {
                 " (informational)"
@@ -110,7 +111,11 @@ pub fn report(checks: &[Check], audience: Audience) -> String {
             };
             let reasons = check.reasons.iter().map(|reason| audience.view(reason));
             let reasons = reasons.collect::<Vec<_>>().join("; ");
-            writeln!(report, "[-]{} failed{suffix}: {reasons}", check.name)
+            writeln!(
+                report,
+                "[-]{} failed{suffix}: {reasons}",
+                check.name.as_str()
+            )
         };
     }
     report.push_str(&summary(checks));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_election::HolderIdentity;
-use kubesup_lifecycle::status::{Health, Phase};
+use kubesup_lifecycle::status::Health;
 use kubesup_service::history::Change;
 use kubesup_service::snapshot::{RevisionInfo, Snapshot};
 use kubesup_service::status_body::{
@@ -123,15 +123,15 @@ pub(super) fn body(
         checks: checks
             .into_iter()
             .map(|check| CheckBody {
-                name: check.name.to_owned(),
+                name: check.name.into(),
                 ok: check.reasons.is_empty(),
                 required: check.requirement == Requirement::Required,
                 reasons: check.reasons,
             })
             .collect(),
-        phase: phase(status.phase).to_owned(),
+        phase: status.phase.into(),
         last_transition_at: Some(status.process_state_entered).filter(|since| *since > 0),
-        health: status.health.to_string(),
+        health: status.health.into(),
         health_reason: status.health_reason.as_deref().map(truncate::line),
         health_unchecked: status.health == Health::Ok
             && service.is_some_and(|service| !service.has_health_check()),
@@ -185,18 +185,5 @@ pub(super) fn body(
             .newest(RECENT_CHANGES, RECENT_CHANGES_BYTES)
             .map(|change| ChangeDetail::Keys.view(change))
             .collect(),
-    }
-}
-
-fn phase(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Waiting => "waiting",
-        Phase::Initializing => "initializing",
-        Phase::Running => "running",
-        Phase::Draining => "draining",
-        Phase::Stopping => "stopping",
-        Phase::PostStop => "post_stop",
-        Phase::BackingOff => "backing_off",
-        Phase::Finished => "finished",
     }
 }

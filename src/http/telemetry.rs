@@ -177,10 +177,11 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
         revisions: revision_states(snapshot.revision_states()),
         rejected: !snapshot.config_errors.is_empty() || !snapshot.new_pod_errors.is_empty(),
         unapplied: is_unapplied(snapshot),
-        rollout_phase: (snapshot.rollout.as_ref()).and_then(|it| it.body.phase.clone()),
+        rollout_phase: (snapshot.rollout.as_ref())
+            .and_then(|it| it.body.phase.as_ref().map(ToString::to_string)),
         checks: checks
             .iter()
-            .map(|check| (check.name, check.reasons.is_empty()))
+            .map(|check| (check.name.as_str(), check.reasons.is_empty()))
             .collect(),
         watches: watches
             .map(|watch| {

@@ -78,7 +78,8 @@ pub fn health_line(health: Health, reason: Option<&str>) -> String {
 }
 
 /// The lifecycle phase of the service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Phase {
     /// The service is waiting for a complete and valid configuration.
     #[default]
@@ -101,7 +102,10 @@ pub enum Phase {
 }
 
 /// The result of a health check, as defined by Habitat.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, derive_more::Display,
+)]
+#[serde(rename_all = "UPPERCASE")]
 pub enum Health {
     /// Exit status 0.
     #[display("OK")]

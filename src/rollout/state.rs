@@ -257,7 +257,7 @@ pub enum Slot {
 }
 
 /// The progress of a rollout.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 pub enum RolloutPhase {
     /// The target is neither stable nor failed.
     Progressing,

@@ -29,6 +29,7 @@ pub mod history;
 mod leadership;
 mod notice_log;
 mod observer;
+pub mod open_enum;
 mod paths;
 mod planned_restart;
 mod policy;

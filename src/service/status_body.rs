@@ -1,11 +1,16 @@
 //! Defines the bodies of `/v1/status`, `/v1/history` and errors for both the server and the CLI.
 //!
-//! Missing status fields take their defaults, because the CLI may query a supervisor of another version.
+//! Missing status fields take their defaults, because the CLI may query a supervisor of another version. For the same
+//! reason, each enum is an [`OpenEnum`], which the schema describes as a string.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kubesup_lifecycle::status::{Health, Phase};
+use kubesup_rollout::RolloutPhase;
 use serde::{Deserialize, Serialize};
+
+use crate::open_enum::OpenEnum;
 
 /// The request header that names the only Pod that may respond, such as `shop/demo-0`. Another Pod responds with 421.
 ///
@@ -30,11 +35,13 @@ pub struct StatusBody<C> {
     /// The readiness checks.
     pub checks: Vec<CheckBody>,
     /// The lifecycle phase.
-    pub phase: String,
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub phase: OpenEnum<Phase>,
     /// The time at which the main process last started or exited, in Unix seconds.
     pub last_transition_at: Option<u64>,
     /// The health, in Habitat's spelling.
-    pub health: String,
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub health: OpenEnum<Health>,
     /// The reason why the health is not `OK`.
     pub health_reason: Option<String>,
     /// Whether `health` and `ready` show only that the program is running, because it has no health check.
@@ -102,13 +109,67 @@ pub struct LeaderBody {
 #[serde(default)]
 pub struct CheckBody {
     /// The name of the check.
-    pub name: String,
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub name: OpenEnum<CheckName>,
     /// Whether the check passes.
     pub ok: bool,
     /// Whether readiness requires this check.
     pub required: bool,
     /// The reasons why the check fails.
     pub reasons: Vec<String>,
+}
+
+/// The name of a check of `/readyz`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckName {
+    /// kubesup has received the cluster state.
+    Synced,
+    /// The binds are satisfied.
+    Binds,
+    /// The first configuration is valid and rendered.
+    Rendered,
+    /// The main process is running.
+    Running,
+    /// The program passes its health check.
+    Healthy,
+    /// No watch has an error.
+    Watches,
+    /// The program has the latest revision and settings.
+    Config,
+    /// The group has the members that `min-members` requires.
+    Members,
+    /// The group has a leader.
+    Leader,
+    /// This Pod has no stale `leader` label.
+    Role,
+    /// No planned restart is waiting for other members.
+    Restart,
+    /// The `suitability` hook reports a value.
+    Suitability,
+    /// The rollout has neither a failure nor an error.
+    Rollout,
+}
+
+impl CheckName {
+    /// Returns the name in `/readyz` and in the metrics, which is the same as in `/v1/status`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            CheckName::Synced => "synced",
+            CheckName::Binds => "binds",
+            CheckName::Rendered => "rendered",
+            CheckName::Running => "running",
+            CheckName::Healthy => "healthy",
+            CheckName::Watches => "watches",
+            CheckName::Config => "config",
+            CheckName::Members => "members",
+            CheckName::Leader => "leader",
+            CheckName::Role => "role",
+            CheckName::Restart => "restart",
+            CheckName::Suitability => "suitability",
+            CheckName::Rollout => "rollout",
+        }
+    }
 }
 
 /// The revision in each state, or `null` if no revision is in that state.
@@ -138,7 +199,8 @@ pub struct RevisionsBody {
 #[serde(default)]
 pub struct RolloutBody {
     /// `Progressing`, `Complete`, `Unconfirmed` or `Failed`, or `null` until a member has joined.
-    pub phase: Option<String>,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub phase: Option<OpenEnum<RolloutPhase>>,
     /// The revision that this member is applying or running.
     pub revision: Option<String>,
     /// The latest revision that this member has observed.
@@ -256,4 +318,53 @@ pub struct WatchBody {
 )]
 fn is_zero(count: &usize) -> bool {
     *count == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns the variant with this spelling, and checks that the variant is written in the same way.
+    fn variant<T: Copy + Serialize + DeserializeOwned>(text: &str) -> T {
+        let value: OpenEnum<T> = serde_json::from_value(json!(text)).unwrap();
+        assert_eq!(json!(value), text);
+        assert_eq!(value.to_string(), text);
+        value.known().expect(text)
+    }
+
+    #[test]
+    fn released_values_keep_their_spelling() {
+        for text in "waiting initializing running draining stopping post_stop backing_off finished"
+            .split(' ')
+        {
+            variant::<Phase>(text);
+        }
+        for text in ["OK", "WARNING", "CRITICAL", "UNKNOWN"] {
+            assert_eq!(variant::<Health>(text).to_string(), text);
+        }
+        for text in ["Progressing", "Complete", "Unconfirmed", "Failed"] {
+            assert_eq!(variant::<RolloutPhase>(text).to_string(), text);
+        }
+        let checks = "synced binds rendered running healthy watches config members leader role restart suitability rollout";
+        for text in checks.split(' ') {
+            assert_eq!(variant::<CheckName>(text).as_str(), text);
+        }
+    }
+
+    #[test]
+    fn values_of_other_versions_are_preserved() {
+        let status: StatusBody<Value> = serde_json::from_value(json!({
+            "phase": "paused", "checks": [{"name": "disk"}], "rollout": {"phase": "Held"}, "pid": 7,
+        }))
+        .unwrap();
+        assert_eq!((status.phase.known(), status.pid), (None, Some(7)));
+        assert_eq!(status.phase.to_string(), "paused");
+        assert_eq!(status.health.to_string(), "", "a missing field");
+        let written = json!(status);
+        assert_eq!(written["checks"][0]["name"], "disk");
+        assert_eq!(written["rollout"]["phase"], "Held");
+    }
 }

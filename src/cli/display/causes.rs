@@ -3,9 +3,10 @@
 use std::collections::HashSet;
 use std::fmt;
 
-use kubesup_service::status_body::CheckBody;
+use kubesup_lifecycle::status::Phase;
+use kubesup_service::status_body::{CheckBody, CheckName};
 
-use super::{Status, changes, pod_name};
+use super::{PodStatus, Status, changes, pod_name};
 use crate::commands::rollout::program_error::program_error;
 
 /// The number of lines of a program's error in a cause. The very last line is often only a summary, as with `nginx -t`.
@@ -13,10 +14,11 @@ use crate::commands::rollout::program_error::program_error;
 /// At the limit, the earlier lines appear only in `kubesup history`.
 const MAX_PROGRAM_LINES: usize = 3;
 
-/// One reason why a check fails.
+/// One reason why a check or the query of a Pod fails.
 #[derive(Debug, PartialEq)]
 pub(super) struct Cause<'a> {
-    pub(super) check: &'a CheckBody,
+    /// The check, or `None` if the Pod could not be queried.
+    pub(super) check: Option<&'a CheckBody>,
     error: String,
     /// The failed rollout or the rollback that the error has caused.
     effect: Option<&'a str>,
@@ -24,8 +26,8 @@ pub(super) struct Cause<'a> {
 
 impl fmt::Display for Cause<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.check.name.is_empty() {
-            write!(f, "{}: ", self.check.name)?;
+        if let Some(check) = self.check {
+            write!(f, "{}: ", check.name)?;
         }
         f.write_str(&self.error)?;
         match self.effect {
@@ -46,11 +48,11 @@ impl Cause<'_> {
 /// Returns the distinct causes, in order of decreasing importance.
 pub(super) fn of(status: &Status) -> Vec<Cause<'_>> {
     let mut checks: Vec<_> = status.checks.iter().filter(|check| !check.ok).collect();
-    checks.sort_by_key(|check| match check.name.as_str() {
+    checks.sort_by_key(|check| match check.name.known() {
         // Another check explains why the program has not started.
-        "running" | "healthy" if status.phase == "waiting" => 3,
+        Some(CheckName::Running | CheckName::Healthy) if status.phase == Phase::Waiting => 3,
         // The program is restarting or stopping, which its health can explain.
-        "running" if status.pid.is_some() => 1,
+        Some(CheckName::Running) if status.pid.is_some() => 1,
         _ if check.required => 0,
         _ => 2,
     });
@@ -67,20 +69,31 @@ pub(super) fn of(status: &Status) -> Vec<Cause<'_>> {
 }
 
 /// Returns the distinct causes of several Pods, each in its most detailed form and with the names of its Pods.
-pub(super) fn shared(all: &[Status]) -> Vec<(Cause<'_>, Vec<&str>)> {
+pub(super) fn shared(all: &[PodStatus]) -> Vec<(Cause<'_>, Vec<&str>)> {
     let mut shared: Vec<(Cause<'_>, Vec<&str>)> = Vec::new();
     for status in all {
-        for cause in of(status) {
+        let (pod, causes) = match status {
+            Ok(status) => (pod_name(status), of(status)),
+            Err(error) => {
+                let cause = Cause {
+                    check: None,
+                    error: error.message.clone(),
+                    effect: None,
+                };
+                (error.pod.as_str(), vec![cause])
+            }
+        };
+        for cause in causes {
             let mut known = shared.iter_mut();
             match known.find(|(it, _)| cause.repeats(it) || it.repeats(&cause)) {
                 Some((known, pods)) => {
                     if !cause.repeats(known) {
                         *known = cause;
                     }
-                    pods.push(pod_name(status));
+                    pods.push(pod);
                     pods.dedup();
                 }
-                None => shared.push((cause, vec![pod_name(status)])),
+                None => shared.push((cause, vec![pod])),
             }
         }
     }
@@ -114,7 +127,7 @@ fn cause<'a>(status: &Status, check: &'a CheckBody, reason: &'a str) -> Cause<'a
         None
     };
     Cause {
-        check,
+        check: Some(check),
         error: complete.unwrap_or_else(|| error.to_owned()),
         effect,
     }

@@ -4,55 +4,30 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use kubesup_service::status_body::{CheckBody, RevisionBody, RolloutBody, WatchBody};
+use kubesup_lifecycle::status::Health;
+use kubesup_rollout::RolloutPhase;
+use kubesup_service::status_body::{CheckName, RevisionBody, RolloutBody, WatchBody};
 use kubesup_settings::printable;
 
 use super::causes::{self, Cause};
 use super::changes;
 use super::table::{Cell, ColorMode, Tone, cell, colored, plain, table};
-use super::{Status, Width, age, ago, pod_name};
+use super::{FailedQuery, PodStatus, Status, Width, age, ago, pod_name};
 
 /// The time without contact with the API server after which `kubesup status` reports a watch as stale.
 ///
 /// The API server closes each watch after 290 s ± 20%, so even an idle watch has contact sooner.
 const STALE_AFTER: Duration = Duration::from_secs(400);
 
-/// The phase shown for a Pod that could not be queried.
-const UNKNOWN_PHASE: &str = "unknown";
-
-/// The health shown for a running program without a health check.
-const UNCHECKED: &str = "unchecked";
-
-/// Returns the health to show.
-pub fn health(status: &Status) -> &str {
-    if status.health_unchecked {
-        UNCHECKED
-    } else {
-        &status.health
-    }
-}
-
 /// Returns whether the service is ready and no error keeps the latest revision from the program.
 pub fn is_ok(status: &Status) -> bool {
-    let config = status.checks.iter().filter(|check| check.name == "config");
+    let config = status
+        .checks
+        .iter()
+        .filter(|check| check.name == CheckName::Config);
     let reasons: usize = config.map(|check| check.reasons.len()).sum();
     // The check also has one reason for each setting that waits for a container restart, which is not an error.
     status.ready && reasons <= status.configuration.pending_settings.len()
-}
-
-/// Creates a placeholder status for a Pod that could not be queried.
-pub fn unknown(pod: &str, error: &str) -> Status {
-    Status {
-        pod: Some(pod.to_owned()),
-        phase: UNKNOWN_PHASE.to_owned(),
-        checks: vec![CheckBody {
-            name: String::new(),
-            ok: false,
-            required: true,
-            reasons: vec![error.to_owned()],
-        }],
-        ..Status::default()
-    }
 }
 
 /// Returns the ID of the applied or signaled revision.
@@ -103,30 +78,45 @@ fn latest_cell(status: &Status, width: Width) -> Cell {
     }
 }
 
+/// Returns the health, or `unchecked` for a running program without a health check.
+fn health_cell(status: &Status) -> Cell {
+    if status.health_unchecked {
+        return plain("unchecked");
+    }
+    let tone = match status.health.known() {
+        Some(Health::Ok) => Tone::Success,
+        Some(Health::Critical) => Tone::Error,
+        Some(Health::Warning | Health::Unknown) | None => Tone::Warning,
+    };
+    cell(&status.health.to_string(), tone)
+}
+
+/// Returns the row of a Pod that could not be queried.
+fn unknown_row(error: &FailedQuery, columns: usize) -> Vec<Cell> {
+    let mut cells = vec![
+        plain(&error.pod),
+        cell("?", Tone::Error),
+        plain("unknown"),
+        cell("", Tone::Warning),
+    ];
+    cells.resize(columns, plain(""));
+    cells
+}
+
 fn row(status: &Status, most_common: &str, now: u64, width: Width, has_leader: bool) -> Vec<Cell> {
     let since = |time: Option<u64>| time.map(|time| ago(time, now)).unwrap_or_default();
     let leader = status.leader.as_ref();
     let mut cells = vec![
         plain(pod_name(status)),
-        if status.phase == UNKNOWN_PHASE {
-            cell("?", Tone::Error)
-        } else if status.ready && status.health_unchecked {
+        if status.ready && status.health_unchecked {
             plain("assumed")
         } else if status.ready {
             cell("yes", Tone::Success)
         } else {
             cell("no", Tone::Error)
         },
-        plain(&status.phase),
-        cell(
-            health(status),
-            match health(status) {
-                UNCHECKED => Tone::Plain,
-                "OK" => Tone::Success,
-                "CRITICAL" => Tone::Error,
-                _ => Tone::Warning,
-            },
-        ),
+        plain(&status.phase.to_string()),
+        health_cell(status),
     ];
     if has_leader {
         cells.push(match leader {
@@ -138,10 +128,7 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width, has_leader: b
     cells.extend([
         running_cell(status, most_common),
         latest_cell(status, width),
-        match status.restart_count {
-            0 if status.phase == UNKNOWN_PHASE => plain(""),
-            count => plain(&count.to_string()),
-        },
+        plain(&status.restart_count.to_string()),
     ]);
     if width == Width::Wide {
         cells.extend([
@@ -167,12 +154,10 @@ fn labeled_line(name: &str, value: &str, tone: Tone, width: Width, color: ColorM
 }
 
 fn cause_line(cause: &Cause<'_>, width: Width, color: ColorMode) -> String {
-    let (name, tone) = if cause.check.name.is_empty() {
-        ("error", Tone::Error)
-    } else if cause.check.required {
-        ("not ready", Tone::Error)
-    } else {
-        ("degraded", Tone::Warning)
+    let (name, tone) = match cause.check {
+        None => ("error", Tone::Error),
+        Some(check) if check.required => ("not ready", Tone::Error),
+        Some(_) => ("degraded", Tone::Warning),
     };
     labeled_line(name, &cause.to_string(), tone, width, color)
 }
@@ -213,8 +198,8 @@ fn id(revision: Option<&RevisionBody>) -> &str {
 }
 
 /// Formats a table with a row for each supervisor. A narrow table has the column `LEADER` only if a Pod has a leader.
-fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String {
-    let has_leader = width == Width::Wide || all.iter().any(|it| it.leader.is_some());
+fn rows(all: &[PodStatus], now: u64, width: Width, color: ColorMode) -> String {
+    let has_leader = width == Width::Wide || all.iter().flatten().any(|it| it.leader.is_some());
     let mut headers = vec!["POD", "READY", "STATE", "HEALTH"];
     headers.extend(has_leader.then_some("LEADER"));
     headers.extend(["REVISION", "LATEST", "RESTARTS"]);
@@ -229,14 +214,15 @@ fn rows(all: &[Status], now: u64, width: Width, color: ColorMode) -> String {
         ]);
     }
     let most_common = most_common(all);
-    let rows = all
-        .iter()
-        .map(|it| row(it, most_common, now, width, has_leader));
+    let rows = all.iter().map(|status| match status {
+        Ok(status) => row(status, most_common, now, width, has_leader),
+        Err(error) => unknown_row(error, headers.len()),
+    });
     table(&headers, &rows.collect::<Vec<_>>(), color)
 }
 
 /// Formats a row for each supervisor, and then each distinct cause under the names of the Pods that report it.
-pub fn group(all: &[Status], now: u64, width: Width, color: ColorMode) -> String {
+pub fn group(all: &[PodStatus], now: u64, width: Width, color: ColorMode) -> String {
     let mut text = rows(all, now, width, color);
     let mut previous = Vec::new();
     for (cause, pods) in causes::shared(all) {
@@ -255,20 +241,25 @@ pub fn group(all: &[Status], now: u64, width: Width, color: ColorMode) -> String
 }
 
 /// Returns the most common revision. Ties go to the revision listed first.
-fn most_common(all: &[Status]) -> &str {
+fn most_common(all: &[PodStatus]) -> &str {
     let mut counts: HashMap<&str, usize> = HashMap::new();
-    for id in all.iter().map(running).filter(|id| !id.is_empty()) {
+    for id in all
+        .iter()
+        .flatten()
+        .map(running)
+        .filter(|id| !id.is_empty())
+    {
         *counts.entry(id).or_default() += 1;
     }
     let most = counts.values().copied().max().unwrap_or_default();
-    let ids = all.iter().map(running);
+    let ids = all.iter().flatten().map(running);
     let mut most_often = ids.filter(|id| counts.get(id) == Some(&most));
     most_often.next().unwrap_or_default()
 }
 
 /// Formats a supervisor's row, failing checks, warnings, last change and watch state.
 pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> String {
-    let mut text = rows(std::slice::from_ref(status), now, width, color);
+    let mut text = rows(&[Ok(status.clone())], now, width, color);
     text.push('\n');
     for cause in causes::of(status) {
         text.push_str(&cause_line(&cause, width, color));
@@ -307,8 +298,8 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
 
 /// Describes the rollout's phase, revisions and next step. The `rollout` check reports failures and errors.
 fn rollout_summary(rollout: &RolloutBody) -> String {
-    let target = match rollout.phase.as_deref() {
-        Some("Failed") => "failed",
+    let target = match &rollout.phase {
+        Some(phase) if *phase == RolloutPhase::Failed => "failed",
         _ => "target",
     };
     let revisions = [
@@ -320,7 +311,10 @@ fn rollout_summary(rollout: &RolloutBody) -> String {
         .into_iter()
         .filter_map(|(name, id)| Some(format!(", {name} {}", id.as_ref()?)));
     let waiting = rollout.waiting.iter().map(|step| format!("; {step}"));
-    let phase = rollout.phase.as_deref().unwrap_or("not joined").to_owned();
+    let phase = match &rollout.phase {
+        Some(phase) => phase.to_string(),
+        None => "not joined".to_owned(),
+    };
     std::iter::once(phase)
         .chain(revisions)
         .chain(waiting)
@@ -389,7 +383,8 @@ pub fn restart_preview(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kubesup_service::status_body::{ConfigurationBody, FailureBody};
+    use kubesup_lifecycle::status::Phase;
+    use kubesup_service::status_body::{CheckBody, ConfigurationBody, FailureBody};
     use serde_json::json;
 
     use super::*;
@@ -423,7 +418,7 @@ mod tests {
         all[0].revisions.rejected = revision("bbb");
         all[1].revisions.failed = revision("bbb");
         all[2].revisions.signaled = all[2].revisions.applied.take();
-        insta::assert_snapshot!(group(&all, 1_100, Width::Narrow, ColorMode::None), @r"
+        insta::assert_snapshot!(group(&all.map(Ok), 1_100, Width::Narrow, ColorMode::None), @r"
         POD     READY  STATE    HEALTH  LEADER  REVISION      LATEST    RESTARTS
         demo-0  yes    running  OK      demo-1  aaa stable    rejected  0
         demo-1  yes    running  OK      self    aaa stable    failed    0
@@ -435,28 +430,31 @@ mod tests {
     fn table_marks_pod_with_different_revision() {
         let mut unhealthy = status("demo-2", "bbb");
         unhealthy.ready = false;
-        unhealthy.health = "CRITICAL".into();
+        unhealthy.health = Health::Critical.into();
         unhealthy.restart_count = 3;
         unhealthy.revisions.latest = revision("aaa");
         unhealthy.checks = vec![
             CheckBody {
-                name: "config".into(),
+                name: CheckName::Config.into(),
                 reasons: vec!["a typo".into()],
                 ..CheckBody::default()
             },
             CheckBody {
-                name: "healthy".into(),
+                name: CheckName::Healthy.into(),
                 required: true,
                 reasons: vec!["refused\n".into()],
                 ..CheckBody::default()
             },
         ];
-        let unreachable = unknown("demo-3", "the Pod is Pending");
+        let unreachable = FailedQuery {
+            pod: "demo-3".into(),
+            message: "the Pod is Pending".into(),
+        };
         let all = [
-            status("demo-0", "aaa"),
-            status("demo-1", "aaa"),
-            unhealthy,
-            unreachable,
+            Ok(status("demo-0", "aaa")),
+            Ok(status("demo-1", "aaa")),
+            Ok(unhealthy),
+            Err(unreachable),
         ];
         insta::assert_snapshot!(group(&all, 1_100, Width::Narrow, ColorMode::None), @r"
         POD     READY  STATE    HEALTH    LEADER  REVISION       LATEST   RESTARTS
@@ -475,10 +473,25 @@ mod tests {
     }
 
     #[test]
+    fn table_shows_values_of_newer_version() {
+        let status = crate::display::read(&json!({
+            "pod": "shop/demo-0", "phase": "paused", "health": "SLOW",
+            "checks": [{"name": "disk", "required": true, "reasons": ["full"]}], "rollout": {"phase": "Held"},
+        }));
+        insta::assert_snapshot!(single(&status.expect("a status"), 0, Width::Narrow, ColorMode::None), @r"
+        POD     READY  STATE   HEALTH  REVISION  LATEST  RESTARTS
+        demo-0  no     paused  SLOW    -         -       0
+
+        not ready   disk: full
+        rollout     Held
+        ");
+    }
+
+    #[test]
     fn details_show_failing_checks_and_stale_watches() {
         let mut supervisor = status("demo-0", "aaa");
         supervisor.checks = vec![CheckBody {
-            name: "watches".into(),
+            name: CheckName::Watches.into(),
             reasons: vec!["this Pod: refused".into()],
             ..CheckBody::default()
         }];
@@ -514,7 +527,7 @@ mod tests {
         );
     }
 
-    fn failing(name: &str, required: bool, reason: &str) -> CheckBody {
+    fn failing(name: CheckName, required: bool, reason: &str) -> CheckBody {
         CheckBody {
             name: name.into(),
             ok: false,
@@ -530,7 +543,7 @@ mod tests {
         let message = format!("the rollout of revision bbb failed on Pod demo-1: {summary}");
         let mut all = ["demo-0", "demo-1", "demo-2"].map(|pod| status(pod, "aaa"));
         for status in &mut all {
-            status.checks = ["config", "rollout"]
+            status.checks = [CheckName::Config, CheckName::Rollout]
                 .map(|it| failing(it, false, &message))
                 .into();
             status.configuration.failures = vec![FailureBody {
@@ -546,7 +559,7 @@ mod tests {
         returned[1].revisions.latest = revision("3f9ac0ffee12");
         returned[1].last_changes = vec![json!({"revision": "3f9ac0ffee12", "result": result})];
         for all in [rejecting, returned] {
-            let table = group(&all, 1_100, Width::Narrow, ColorMode::None);
+            let table = group(&all.clone().map(Ok), 1_100, Width::Narrow, ColorMode::None);
             assert!(table.contains("\nAll 3 Pods:\n"), "{table}");
             for text in [
                 table,
@@ -565,41 +578,41 @@ mod tests {
             let mut status = status(pod, "3f9ac0ffee12");
             status.leader = None;
             status.revisions.rejected = revision("bbb");
-            status.checks = vec![failing("config", false, &long)];
+            status.checks = vec![failing(CheckName::Config, false, &long)];
             status.checks[0]
                 .reasons
                 .push("a new Pod cannot start".into());
             status
         });
         for text in [
-            group(&all, 1_100, Width::Narrow, ColorMode::None),
+            group(&all.clone().map(Ok), 1_100, Width::Narrow, ColorMode::None),
             single(&all[0], 1_100, Width::Narrow, ColorMode::None),
         ] {
             assert!(text.lines().all(|line| line.len() <= 100), "{text}");
             assert_eq!(text.matches("rendered").count(), 15, "{text}");
             assert_eq!(text.matches("a new Pod cannot start").count(), 1, "{text}");
         }
-        assert!(group(&all, 1_100, Width::Wide, ColorMode::None).contains(&long));
+        assert!(group(&all.map(Ok), 1_100, Width::Wide, ColorMode::None).contains(&long));
     }
 
     #[test]
     fn cause_precedes_its_symptom() {
         for (phase, symptom, cause) in [
             (
-                "draining",
+                Phase::Draining,
                 "restarting",
-                failing("healthy", true, "refused"),
+                failing(CheckName::Healthy, true, "refused"),
             ),
             (
-                "waiting",
+                Phase::Waiting,
                 "not started",
-                failing("leader", false, "refused"),
+                failing(CheckName::Leader, false, "refused"),
             ),
         ] {
             let mut status = status("demo-0", "aaa");
             status.phase = phase.into();
-            status.checks = vec![failing("running", true, symptom), cause];
-            let table = group(&[status], 1_100, Width::Narrow, ColorMode::None);
+            status.checks = vec![failing(CheckName::Running, true, symptom), cause];
+            let table = group(&[Ok(status)], 1_100, Width::Narrow, ColorMode::None);
             let first = table.lines().nth(4);
             assert!(first.is_some_and(|it| it.ends_with(": refused")), "{table}");
         }
@@ -609,7 +622,7 @@ mod tests {
     fn pending_setting_is_not_an_error() {
         let mut status = status("demo-0", "aaa");
         status.checks = vec![CheckBody {
-            name: "config".into(),
+            name: CheckName::Config.into(),
             reasons: vec!["group".into()],
             ..CheckBody::default()
         }];

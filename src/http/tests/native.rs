@@ -7,6 +7,7 @@ use axum::body::Body;
 use http::{Method, Request, header};
 use kubesup_lifecycle::status::{Health, Phase};
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_service::status_body::CheckName;
 use kubesup_settings::Key;
 use kubesup_state::{ClusterState, ObservedState, PodTermination, Progress, WatchKey};
 use serde_json::json;
@@ -19,7 +20,7 @@ fn failing(snapshot: &Snapshot) -> BTreeMap<&'static str, String> {
     readiness::checks(snapshot)
         .into_iter()
         .filter(|check| !check.reasons.is_empty())
-        .map(|check| (check.name, check.reasons.join("; ")))
+        .map(|check| (check.name.as_str(), check.reasons.join("; ")))
         .collect()
 }
 
@@ -221,7 +222,7 @@ async fn warning_health_is_ready() {
 fn missing_leader_is_informational() {
     let mut snapshot = demo().with(Key::Topology, "leader").snapshot();
     let checks = readiness::checks(&snapshot);
-    let leader = checks.iter().find(|check| check.name == "leader");
+    let leader = checks.iter().find(|check| check.name == CheckName::Leader);
     let leader = leader.expect("a check");
     assert_eq!(leader.requirement, Requirement::Informational);
     assert_eq!(leader.reasons, ["no leader: the election is in progress"]);
@@ -232,7 +233,7 @@ fn missing_leader_is_informational() {
     snapshot.config = Some(Arc::new(service));
     assert_eq!(failing(&snapshot).get("leader"), None);
     let alone = readiness::checks(&demo().snapshot());
-    assert!(alone.iter().all(|check| check.name != "leader"));
+    assert!(alone.iter().all(|check| check.name != CheckName::Leader));
 }
 
 #[test]
@@ -240,7 +241,7 @@ fn required_checks_match_design() {
     let required: Vec<&str> = readiness::checks(&Snapshot::default())
         .into_iter()
         .filter(|check| check.requirement == Requirement::Required)
-        .map(|check| check.name)
+        .map(|check| check.name.as_str())
         .collect();
     assert_eq!(required, ["synced", "rendered", "running", "healthy"]);
 }

@@ -176,7 +176,7 @@ impl Rollout {
             .map(|it| it.1);
         let waiting = summary.waiting;
         status.body = RolloutBody {
-            phase: group.map(|group| group.phase().to_string()),
+            phase: group.map(|group| group.phase().into()),
             revision: attempted.map(|it| it.to_string()),
             latest: latest.map(|it| it.to_string()),
             target: group.map(|group| group.target.to_string()),

@@ -21,7 +21,7 @@ use crate::ProcessEnv;
 use crate::commands::failure::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, print_error};
 use crate::display::changes::{lines, parse_history};
 use crate::display::table::ColorMode;
-use crate::display::{self, Status, Width, status};
+use crate::display::{self, FailedQuery, PodStatus, Status, Width, status};
 
 /// The maximum number of Pods queried concurrently.
 ///
@@ -66,7 +66,7 @@ pub(super) async fn status(
             Err(failure) => return Err(failure),
         };
         failed = None;
-        let statuses: Vec<Status> = all.iter().map(read).collect();
+        let statuses: Vec<PodStatus> = all.iter().map(read).collect();
         let rows = status::group(&statuses, 0, Width::Wide, ColorMode::None);
         if displayed.as_ref() != Some(&rows) {
             displayed = Some(rows);
@@ -85,7 +85,10 @@ pub(super) async fn status(
             return Ok(
                 if all.iter().any(|pod_result| pod_result.response.is_err()) {
                     EXIT_QUERY_FAILED
-                } else if statuses.iter().all(status::is_ok) {
+                } else if statuses
+                    .iter()
+                    .all(|it| it.as_ref().is_ok_and(status::is_ok))
+                {
                     0
                 } else {
                     EXIT_FAILURE
@@ -297,7 +300,7 @@ async fn forward_request(
     })
 }
 
-fn read(pod_result: &Reported) -> Status {
+fn read(pod_result: &Reported) -> PodStatus {
     let status = match &pod_result.response {
         Ok(text) => serde_json::from_str(text)
             .and_then(|body| display::read::<Status>(&body))
@@ -305,11 +308,14 @@ fn read(pod_result: &Reported) -> Status {
         Err(reason) => Err(reason.clone()),
     };
     match status {
-        Ok(status) => Status {
+        Ok(status) => Ok(Status {
             pod: Some(pod_result.pod.clone()),
             ..status
-        },
-        Err(reason) => status::unknown(&pod_result.pod, &reason),
+        }),
+        Err(message) => Err(FailedQuery {
+            pod: pod_result.pod.clone(),
+            message,
+        }),
     }
 }
 

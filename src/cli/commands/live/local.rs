@@ -42,12 +42,7 @@ async fn status(supervisor: &Supervisor, output: Output, watch: bool) -> Result<
     loop {
         let (text, status) = supervisor.fetch_status().await?;
         // Use a fixed time, so that increasing ages do not count as a change.
-        let rows = status::group(
-            std::slice::from_ref(&status),
-            0,
-            Width::Wide,
-            ColorMode::None,
-        );
+        let rows = status::group(&[Ok(status.clone())], 0, Width::Wide, ColorMode::None);
         if displayed.as_ref() != Some(&rows) {
             displayed = Some(rows);
             let color = color_mode(&supervisor.process_env);

@@ -12,7 +12,7 @@ use kubesup_rollout::{
     Verdict, Wait, WorkloadRef,
 };
 use kubesup_service::history::Change;
-use kubesup_service::status_body::StatusBody;
+use kubesup_service::status_body::{CheckName, StatusBody};
 use kubesup_settings::{ObjectKind, Settings, printable};
 use kubesup_state::rbac::{self, ROLLOUT_WRITES};
 use tokio::time::{Instant, sleep, timeout};
@@ -397,7 +397,7 @@ impl<'a> SelectedGroup<'a> {
         let watches = status
             .checks
             .into_iter()
-            .filter(|check| check.name == "watches");
+            .filter(|check| check.name == CheckName::Watches);
         causes.extend(watches.flat_map(|check| check.reasons));
         if causes.is_empty() {
             return Ok(());

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use kubesup_lifecycle::status::Phase;
 use kubesup_rollout::TemplateHash;
 use kubesup_service::history::Change;
-use kubesup_service::status_body::StatusBody;
+use kubesup_service::status_body::{CheckName, StatusBody};
 use kubesup_settings::printable;
 
 use super::program_error::{last_crash, last_lines, last_output};
@@ -88,25 +89,26 @@ impl Diagnosis {
     pub(super) fn of_status(status: &StatusBody<Change>) -> Option<Diagnosis> {
         let check = status.checks.iter().find(|it| it.required && !it.ok)?;
         let (mut reason, mut output) = (check.reasons.join("; "), None);
-        let condition = if check.name == "rendered" && !status.configuration.rejections.is_empty() {
-            Condition::Rejected
-        } else if status.phase == "backing_off" {
-            output = last_output(status.last_changes.iter().rev());
-            Condition::Down
-        } else if check.name != "healthy" {
-            Condition::Waiting
-        } else if let Some(latest) = &status.revisions.latest
-            && let Some(run) = last_crash(&status.last_changes, &latest.id)
-        {
-            reason = format!(
-                "the program exited with status {}, and is starting again",
-                run.exit_code?
-            );
-            output = Some(last_lines(run.output.clone()));
-            Condition::Restarted(status.last_transition_at?)
-        } else {
-            Condition::Starting
-        };
+        let condition =
+            if check.name == CheckName::Rendered && !status.configuration.rejections.is_empty() {
+                Condition::Rejected
+            } else if status.phase == Phase::BackingOff {
+                output = last_output(status.last_changes.iter().rev());
+                Condition::Down
+            } else if check.name != CheckName::Healthy {
+                Condition::Waiting
+            } else if let Some(latest) = &status.revisions.latest
+                && let Some(run) = last_crash(&status.last_changes, &latest.id)
+            {
+                reason = format!(
+                    "the program exited with status {}, and is starting again",
+                    run.exit_code?
+                );
+                output = Some(last_lines(run.output.clone()));
+                Condition::Restarted(status.last_transition_at?)
+            } else {
+                Condition::Starting
+            };
         Some(Diagnosis {
             condition,
             reason,
