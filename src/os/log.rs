@@ -104,6 +104,14 @@ pub fn print_fatal(text: &str) {
     stdio::stderr().write_lines(lines.as_bytes());
 }
 
+/// Returns whether a line of a container's log is one of kubesup's `INFO` or `WARN` lines in the text format.
+///
+/// The kubelet mixes these lines with the program's output, so only their format identifies them.
+pub fn is_info_or_warning(line: &str) -> bool {
+    // The level follows a timestamp with microseconds.
+    matches!(line.get(26..34), Some("Z  INFO " | "Z  WARN "))
+}
+
 /// Formats events as text, or as JSON after JSON output is enabled.
 struct EventFormatter {
     plain: format::Format<format::Full>,
@@ -287,6 +295,24 @@ mod tests {
                 " WARN watch{{kind={escaped}}}: said {escaped} error={escaped} holder={escaped} name=\"{escaped}\" number=7\n INFO watch{{kind={escaped}}}: ended code=3 last_line=\"say \\\"x\\\"\\n\"\n"
             )
         );
+    }
+
+    #[test]
+    fn own_lines_are_recognized_in_text_format() {
+        let captured = Captured::default();
+        let writer = captured.clone();
+        let lines = tracing_subscriber::fmt::layer()
+            .with_writer(move || writer.clone())
+            .with_ansi(false)
+            .event_format(EventFormatter::when(|| false));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(lines), || {
+            tracing::info!("started");
+            tracing::warn!("exited");
+            tracing::error!("failed");
+        });
+        let text = String::from_utf8(captured.0.lock().unwrap().clone()).unwrap();
+        let recognized: Vec<_> = text.lines().map(is_info_or_warning).collect();
+        assert_eq!(recognized, [true, true, false], "{text}");
     }
 
     #[test]

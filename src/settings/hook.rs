@@ -1,5 +1,8 @@
 //! Defines the hooks and their names.
 
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
 /// A hook of a package. At most one instance of each hook runs at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hook {
@@ -85,5 +88,18 @@ impl Hook {
     pub fn names_except_run() -> impl Iterator<Item = &'static str> {
         let hooks = Hook::ALL.into_iter().filter(|hook| *hook != Hook::Run);
         hooks.map(Hook::name)
+    }
+}
+
+impl Serialize for Hook {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Hook {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Hook, D::Error> {
+        Hook::named(&String::deserialize(deserializer)?)
+            .ok_or_else(|| D::Error::custom("unknown hook"))
     }
 }

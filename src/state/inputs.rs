@@ -73,7 +73,12 @@ pub struct RevisionId {
 impl RevisionId {
     /// Returns the part of the ID that identifies the ConfigMaps.
     pub fn config_maps(&self) -> &str {
-        self.name.split('-').next().unwrap_or_default()
+        RevisionId::config_maps_of(&self.name)
+    }
+
+    /// Returns the part that identifies the ConfigMaps, given an ID as the status and the history show it.
+    pub fn config_maps_of(id: &str) -> &str {
+        id.split('-').next().unwrap_or_default()
     }
 
     /// Names the revision after the objects that it was assembled from. Reads only the digests of the values.

@@ -26,7 +26,7 @@ pub fn check_invariants(input: &[u8]) {
     for change in history.changes() {
         assert!(change.previous_container && change.result.state != ChangeState::Pending);
         for hook in &change.hooks {
-            assert_single_line(hook.hook);
+            assert_single_line(hook.hook.name());
         }
     }
     // A new entry must follow the restored entries and be visible to a client that has seen all of them.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use kubesup_lifecycle::status::Phase;
 use kubesup_service::status_body::{CheckBody, CheckName};
+use kubesup_state::RevisionId;
 
 use super::{PodStatus, Status, changes, pod_name};
 use crate::commands::rollout::program_error::program_error;
@@ -135,7 +136,7 @@ fn cause<'a>(status: &Status, check: &'a CheckBody, reason: &'a str) -> Cause<'a
 
 /// Adds the program's last lines to the error of the latest revision. Only the history of the failed Pod has them.
 fn complete_error(status: &Status, summary: &str) -> Option<String> {
-    let config_maps = status.revisions.latest.as_ref()?.id.split('-').next()?;
+    let config_maps = RevisionId::config_maps_of(&status.revisions.latest.as_ref()?.id);
     let revision = serde_json::from_value(config_maps.into()).ok()?;
     let history: Vec<_> = status.last_changes.iter().map(changes::parse).collect();
     let lines = program_error(&history, revision, summary);

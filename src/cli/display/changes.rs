@@ -151,11 +151,10 @@ fn is_routine(change: &Change) -> bool {
 }
 
 fn hook_summary(run: &HookRun) -> String {
-    let known = Hook::named(run.hook);
-    let name = known.map_or_else(|| run.hook.to_owned(), Hook::subject);
+    let name = run.hook.subject();
     match (run.exit_code, run.duration_ms) {
         // A reload or a check can be a signal or a request, which has no exit status.
-        (Some(0), Some(milliseconds)) if known != Some(Hook::Run) => {
+        (Some(0), Some(milliseconds)) if run.hook != Hook::Run => {
             format!("{name} finished after {milliseconds} ms")
         }
         (Some(code), Some(milliseconds)) => {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use kubesup_lifecycle::decision::DecisionId;
-use kubesup_lifecycle::status::TerminationReason;
+use kubesup_lifecycle::status::{Health, TerminationReason};
 use kubesup_settings::Hook;
 use kubesup_settings::truncate;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::{Difference, LeadershipChange};
+use crate::open_enum::OpenEnum;
 
 /// A history entry: an event and its consequences.
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
@@ -41,7 +41,8 @@ pub struct Change {
     /// The leadership change, if any.
     pub leadership: Option<LeadershipChange>,
     /// The new health of the program, if the entry records a health change.
-    pub health: Option<String>,
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub health: Option<OpenEnum<Health>>,
     /// The action that the event required.
     pub action: ChangeAction,
     /// The lifecycle decision for this entry.
@@ -100,8 +101,8 @@ pub enum ChangeAction {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HookRun {
     /// The hook name.
-    #[serde(deserialize_with = "known")]
-    pub hook: HookName,
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
+    pub hook: Hook,
     /// The PID, or null if the hook could not be started.
     pub pid: Option<i32>,
     /// The start time, in Unix seconds.
@@ -116,9 +117,6 @@ pub struct HookRun {
     #[serde(skip)]
     pub since: Duration,
 }
-
-/// The name of a known hook, such as `reconfigure`.
-type HookName = &'static str;
 
 /// The result of a change.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,14 +162,6 @@ pub enum ChangeState {
     Superseded,
 }
 
-/// Deserializes the name of a known hook.
-fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HookName, D::Error> {
-    let name = String::deserialize(deserializer)?;
-    let mut names = Hook::ALL.into_iter().map(Hook::name);
-    let known = names.find(|known| *known == name);
-    known.ok_or_else(|| D::Error::custom("unknown hook"))
-}
-
 /// The maximum number of hook runs in one history entry.
 ///
 /// A failing `post-run` hook is retried about every minute, possibly for days.
@@ -209,12 +199,12 @@ impl Change {
     }
 
     /// Returns the unfinished run of this hook.
-    pub(super) fn open_hook(&mut self, hook: &str) -> Option<&mut HookRun> {
+    pub(super) fn open_hook(&mut self, hook: Hook) -> Option<&mut HookRun> {
         let open = |run: &&mut HookRun| run.hook == hook && run.exit_code.is_none();
         self.hooks.iter_mut().rev().find(open)
     }
 
-    pub(super) fn has_open_hook(&self, hook: &str) -> bool {
+    pub(super) fn has_open_hook(&self, hook: Hook) -> bool {
         self.hooks
             .iter()
             .any(|run| run.hook == hook && run.exit_code.is_none())

@@ -101,14 +101,13 @@ impl History {
 
     /// Records a health change. `OK` is recorded only as a recovery.
     fn record_health(&mut self, health: Health, reason: Option<&str>, now: Now) {
-        let name = health.to_string();
         let own = self.changes.iter().filter(|it| !it.previous_container);
         let last = own.rev().find_map(|change| change.health.as_ref());
-        if health == Health::Ok && last.is_none_or(|last| *last == name) {
+        if health == Health::Ok && last.is_none_or(|last| *last == health) {
             return;
         }
-        let change = self.add(&format!("health changed to {name}"), now.wall);
-        (change.health, change.result.state) = (Some(name), ChangeState::Applied);
+        let change = self.add(&format!("health changed to {health}"), now.wall);
+        (change.health, change.result.state) = (Some(health.into()), ChangeState::Applied);
         if let Some(reason) = reason {
             change.result.add_error(reason);
         }
@@ -125,7 +124,7 @@ impl History {
             |command: &Command| matches!(command, Command::Notify(Notice::FailedToStart { .. }));
         if commands.iter().any(is_failed_start) {
             self.update(
-                |change| change.has_open_hook(Hook::Run.name()),
+                |change| change.has_open_hook(Hook::Run),
                 |change| change.result.state = ChangeState::Failed,
             );
         }
@@ -148,11 +147,10 @@ impl History {
         match event {
             Event::Delivered { .. } => self.pending_change = None,
             Event::Started { job, pid } => {
-                let hook = job.name();
                 self.update(
-                    |change| change.has_open_hook(hook),
+                    |change| change.has_open_hook(*job),
                     |change| {
-                        if let Some(run) = change.open_hook(hook) {
+                        if let Some(run) = change.open_hook(*job) {
                             run.pid = Some(*pid);
                         }
                     },
@@ -161,11 +159,10 @@ impl History {
             Event::Ended {
                 job, code, output, ..
             } => {
-                let hook = job.name();
                 self.update(
-                    |change| change.has_open_hook(hook),
+                    |change| change.has_open_hook(*job),
                     |change| {
-                        if let Some(run) = change.open_hook(hook) {
+                        if let Some(run) = change.open_hook(*job) {
                             run.exit_code = Some(*code);
                             let duration = now.mono.saturating_sub(run.since);
                             run.duration_ms =
@@ -185,7 +182,7 @@ impl History {
         // Omit periodic jobs, such as health checks.
         let Some(decision) = decision else { return };
         let run = HookRun {
-            hook: job.name(),
+            hook: job,
             pid: None,
             started_at: now.wall,
             exit_code: None,
@@ -257,7 +254,7 @@ impl History {
             .rev()
             .filter(|change| !change.previous_container);
         own.into_iter().find_map(|change| {
-            let run = change.hooks.iter().rev().find(|run| run.hook == job.name());
+            let run = change.hooks.iter().rev().find(|run| run.hook == job);
             run.filter(|run| run.exit_code.is_some()).cloned()
         })
     }

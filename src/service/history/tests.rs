@@ -142,7 +142,7 @@ fn startup_is_recorded_with_hooks() {
     let hooks: Vec<_> = change
         .hooks
         .iter()
-        .map(|run| (run.hook, run.pid, run.exit_code, run.duration_ms))
+        .map(|run| (run.hook.name(), run.pid, run.exit_code, run.duration_ms))
         .collect();
     assert_eq!(
         hooks,

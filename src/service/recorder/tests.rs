@@ -390,7 +390,7 @@ proptest! {
         ] {
             let done = changes.iter().filter(|change| {
                 // The entry of a completed restart becomes failed if the new process exits within a second.
-                let runs = change.hooks.iter().filter(|run| run.hook == "run" && run.pid.is_some());
+                let runs = change.hooks.iter().filter(|run| run.hook == Hook::Run && run.pid.is_some());
                 // The first run in the entry for an exit is the previous process.
                 let has_started = runs.count() > usize::from(change.cause.starts_with("the program"));
                 change.action == ChangeAction::Restart

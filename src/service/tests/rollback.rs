@@ -1,6 +1,7 @@
 //! Tests verification, rollback and retries.
 
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest};
+use kubesup_lifecycle::status::Health;
 
 use super::pod::{APP, Content, Edit, Outage, Pod};
 use super::*;
@@ -137,10 +138,15 @@ fn history_records_health_changes_and_rollback() {
     pod.edit(Edit::Unhealthy);
     pod.run(12);
     let history = pod.simulator.service.history();
-    let health = history.changes().filter_map(|it| it.health.as_deref());
+    let health = history
+        .changes()
+        .filter_map(|it| it.health.as_ref()?.known());
     let health: Vec<_> = health.collect();
-    assert!(health.ends_with(&["CRITICAL", "OK"]), "{health:?}");
-    assert_ne!(health[0], "OK");
+    assert!(
+        health.ends_with(&[Health::Critical, Health::Ok]),
+        "{health:?}"
+    );
+    assert_ne!(health[0], Health::Ok);
     let events = crate::announce::EventTracker::default().events(history);
     let warnings = events.iter().filter(|event| event.warning);
     let reasons: Vec<_> = warnings.map(|event| event.reason).collect();

@@ -1,16 +1,21 @@
 //! Finds the program's own error in the status and the history of the Pod on which a change failed.
 
+use kubesup_lifecycle::exit::RESTART_EXIT_CODE;
+use kubesup_lifecycle::status::Health;
+use kubesup_os::log::is_info_or_warning;
 use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_service::history::{Change, ChangeAction, ChangeResult, HookRun};
+use kubesup_service::open_enum::OpenEnum;
 use kubesup_service::status_body::ConfigurationBody;
 use kubesup_settings::{Hook, truncate};
+use kubesup_state::RevisionId;
 
 /// Maximum number of lines of the program's error. The last lines usually name the cause.
 const MAX_ERROR_LINES: usize = 10;
 
 /// Returns whether the hook failed with output. A reload hook exits with status 3 to request a restart.
 fn has_error(run: &HookRun) -> bool {
-    let requests_restart = run.hook != Hook::Run.name() && run.exit_code == Some(3);
+    let requests_restart = run.hook != Hook::Run && run.exit_code == Some(RESTART_EXIT_CODE);
     !run.output.is_empty() && !requests_restart
 }
 
@@ -85,22 +90,25 @@ pub(super) fn last_output<'a>(changes: impl Iterator<Item = &'a Change>) -> Opti
 /// Returns the last run of the program that began with `revision` and failed, unless a health check has passed since.
 pub(super) fn last_crash<'a>(history: &'a [Change], revision: &str) -> Option<&'a HookRun> {
     let changes = history.iter().take_while(|it| {
-        !matches!(it.health.as_deref(), Some("OK" | "WARNING"))
+        let health = it.health.as_ref().and_then(OpenEnum::known);
+        !health.is_some_and(Health::is_passing)
             && it.revision.as_ref().is_none_or(|id| id == revision)
     });
     let write = changes.clone().filter(|it| it.revision.is_some()).last();
     let written_at = write.map_or(0, |it| it.first_seen_at);
     let runs = changes.flat_map(|change| change.hooks.iter().rev());
-    runs.filter(|run| run.hook == Hook::Run.name() && run.started_at >= written_at)
+    runs.filter(|run| run.hook == Hook::Run && run.started_at >= written_at)
         .find(|run| run.exit_code.is_some_and(|code| code != 0))
 }
 
 /// Returns the end of the program's output in a container's log, without the repetitions from its restarts.
 pub(super) fn of_log(log: &str) -> Vec<String> {
-    // kubesup's own lines have their level after a timestamp with microseconds.
-    let is_own = |line: &&str| matches!(line.get(26..34), Some("Z  INFO " | "Z  WARN "));
     let mut lines = Vec::new();
-    for line in log.lines().filter(|it| !is_own(it)).map(truncate::line) {
+    for line in log
+        .lines()
+        .filter(|it| !is_info_or_warning(it))
+        .map(truncate::line)
+    {
         lines.retain(|known| *known != line);
         lines.push(line);
     }
@@ -117,9 +125,8 @@ fn last_attempt<'a>(changes: &'a [Change], revision: &str) -> Vec<&'a Change> {
     let mut attempt = Vec::new();
     let mut is_current = false;
     for change in changes.iter().rev() {
-        // The ID in a history has a suffix if the Pod reads Secrets.
         match &change.revision {
-            Some(id) if id.starts_with(revision) => {
+            Some(id) if RevisionId::config_maps_of(id) == revision => {
                 if change.action != ChangeAction::RollBack {
                     attempt.clear();
                 }

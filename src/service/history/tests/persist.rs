@@ -33,7 +33,10 @@ fn restored_entries_are_marked_as_previous_container() {
         "a pending entry becomes superseded"
     );
     let hooks = &history.changes().next().expect("the startup entry").hooks;
-    assert_eq!((hooks[0].hook, hooks[0].exit_code), ("init", Some(0)));
+    assert_eq!(
+        (hooks[0].hook.name(), hooks[0].exit_code),
+        ("init", Some(0))
+    );
     // A client receives new entries even if it saw sequence numbers that were never persisted.
     let seen = previous.sequence() + 5;
     history.record_render(rejected("port is no integer"), at(20));
