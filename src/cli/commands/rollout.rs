@@ -7,6 +7,7 @@ pub(crate) mod program_error;
 mod progress;
 mod report;
 mod selected;
+mod step;
 mod unready;
 
 use std::time::Duration;
@@ -141,7 +142,9 @@ async fn poll(
     let started = Instant::now();
     let mut tracker = UnreadyTracker::new();
     let (mut rejected_since, mut announced) = (None, None);
-    let (mut step, mut step_started) = (String::new(), started);
+    let (mut step, mut step_started) = (None, started);
+    // The rejection that the last printed lines describe.
+    let mut printed_rejection = None;
     loop {
         let is_early = Instant::now() < earliest;
         match group.report().await {
@@ -151,7 +154,7 @@ async fn poll(
                 ..
             }) => return Err(error.into()),
             Ok(mut report) if report.verdict() == Verdict::Progressing => {
-                rejected_since = None;
+                (rejected_since, printed_rejection) = (None, None);
                 let latest = Some(report.latest.id());
                 if report.summary.group.is_some() && announced != latest {
                     announced = latest;
@@ -160,8 +163,9 @@ async fn poll(
                 if Box::pin(tracker.has_failed(group, &mut report)).await {
                     return Ok(report);
                 }
-                if step != report.progress() {
-                    (step, step_started) = (report.progress(), Instant::now());
+                let next_step = Some(report.next_step());
+                if step != next_step {
+                    (step, step_started) = (next_step, Instant::now());
                 }
                 print_new(report.lines(step_started.elapsed()), printed)?;
                 if let Some(problem) = report.fatal_problem() {
@@ -193,21 +197,23 @@ async fn poll(
                 continue;
             }
             Ok(mut report) => {
-                let Some((pod, line, timeout)) = report.temporary_rejection() else {
+                let Some((rejection, timeout)) = report.temporary_rejection() else {
                     return Ok(report);
                 };
                 let since = *rejected_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= timeout.min(REJECTION_TIMEOUT) {
                     return Ok(report);
                 }
-                if !printed.contains(&line) {
+                if printed_rejection.as_ref() != Some(&rejection) {
                     Box::pin(group.add_details(&mut report)).await;
-                    let mut lines = quote(&pod, &report.details.program_error);
-                    lines.push(line);
+                    let mut lines = quote(&rejection.pod, &report.details.program_error);
+                    lines.push(rejection.line());
                     print_new(lines, printed)?;
+                    printed_rejection = Some(rejection);
                 }
             }
             Err(error) if error.kind == ErrorKind::Unknown => {
+                printed_rejection = None;
                 print_new(vec![format!("warning: {error}")], printed)?;
             }
             Err(error) => return Err(error.into()),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_cluster::workload::{PodCounts, WorkloadObject};
+use kubesup_cluster::workload::WorkloadObject;
 use kubesup_rollout::{
     ConfigMapRevision, Evidence, Group, MemberSummary, Problem, RolloutError, RolloutPhase, Slot,
     Stage, Summary, Update, Verdict, Wait,
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::changed_keys::{self, ChangedKeys};
 use super::progress::LONG_WAIT;
+use super::step::{Obstacle, Step};
 use super::unready::UnreadyPod;
 use crate::commands::group_target::PodSettings;
 use crate::display::table::{ColorMode, plain, table};
@@ -64,6 +65,21 @@ pub(super) struct Details {
     pub(super) empty_binds: Vec<String>,
 }
 
+/// A rejection that can end by itself.
+#[derive(PartialEq, Eq)]
+pub(super) struct TemporaryRejection {
+    pub(super) pod: String,
+    reason: String,
+}
+
+impl TemporaryRejection {
+    /// Returns the escaped progress line.
+    pub(super) fn line(&self) -> String {
+        let line = format!("waiting for {} to recover: {}", self.pod, self.reason);
+        printable::line(&line).into_owned()
+    }
+}
+
 const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or DaemonSet that owns them, so edits do \
                            not wait for a rolling update; if there is one, apply the output of kubesup rbac";
 
@@ -112,15 +128,17 @@ impl Report {
         lines
     }
 
-    /// Returns the Pod and the progress line of a rejection that can end by itself, and the members' `rollout-timeout`.
-    pub(super) fn temporary_rejection(&self) -> Option<(String, String, Duration)> {
+    /// Returns a rejection that can end by itself, and the members' `rollout-timeout`.
+    pub(super) fn temporary_rejection(&self) -> Option<(TemporaryRejection, Duration)> {
         let Verdict::Rejected { pod, rejection } = self.verdict() else {
             return None;
         };
+        if rejection.is_final {
+            return None;
+        }
         let row = self.summary.group.as_ref()?.rows.values().next()?;
-        let line = format!("waiting for {pod} to recover: {}", rejection.reason);
-        let line = printable::line(&line).into_owned();
-        (!rejection.is_final).then_some((pod, line, row.settings.timeout))
+        let reason = rejection.reason;
+        Some((TemporaryRejection { pod, reason }, row.settings.timeout))
     }
 
     /// Returns a problem with which the rollout cannot finish.
@@ -165,7 +183,7 @@ impl Report {
             Verdict::Rejected { pod, .. } => format!("a change failed on {pod}"),
             Verdict::FailedCheck(pod) => format!("the files of {pod} fail the check"),
             Verdict::NoLeader(_) => "the group has no leader".to_owned(),
-            Verdict::Progressing | Verdict::Held | Verdict::Failed => self.next_step(),
+            Verdict::Progressing | Verdict::Held | Verdict::Failed => self.next_step().to_string(),
         };
         printable::line(&line).into_owned()
     }
@@ -199,75 +217,71 @@ impl Report {
         format!("{cause}; add {missing}, or run kubectl rollout restart")
     }
 
-    /// Describes the next step of the rollout or the rollback.
-    fn next_step(&self) -> String {
+    /// Returns the next step of the rollout or the rollback.
+    pub(super) fn next_step(&self) -> Step {
         let Some(group) = &self.summary.group else {
-            return Wait::Join.to_string();
+            return Step::Waiting(Wait::Join.into());
         };
-        let latest = self.latest.id();
+        let (latest, members) = (self.latest.id(), &self.summary.members);
         let waiting = self.summary.waiting.as_ref();
-        let mut next = waiting
-            .map(|wait| format!("; {}", self.describe(wait)))
-            .unwrap_or_default();
-        if let Some(Wait::Inputs(_)) = waiting {
-            next.extend(
-                self.absent_secrets
-                    .iter()
-                    .map(|name| format!("; Secret {name} does not exist")),
-            );
-        }
+        let is_updating = matches!(waiting, Some(Wait::Update(..)));
+        let next = waiting.map(|wait| self.obstacle(wait));
         if latest != group.target {
-            let absent = group
-                .config_maps
-                .iter()
-                .filter(|name| !self.latest.contents().contains_key(*name))
-                .map(|name| format!("; ConfigMap {name} does not exist"));
-            let line = match waiting {
-                Some(wait @ Wait::Update(..)) => self.describe(wait),
-                _ => format!("waiting for a Pod to start the rollout of revision {latest}"),
+            let names = group.config_maps.iter();
+            let absent = names.filter(|name| !self.latest.contents().contains_key(*name));
+            return Step::Proposing {
+                latest,
+                update: if is_updating { next } else { None },
+                absent_config_maps: absent.cloned().collect(),
             };
-            std::iter::once(line).chain(absent).collect()
-        } else if let Some(failure) = group.failure() {
-            let (pod, reason) = (&failure.pod, &failure.reason);
-            match self.verdict() {
-                // The failure message has the reason.
-                Verdict::Failed => format!("revision {latest} failed on {pod}{next}"),
-                _ => format!("revision {latest} failed on {pod}: {reason}{next}"),
-            }
-        } else if let Some(wait @ Wait::Update(..)) = waiting {
+        }
+        if let Some(failure) = group.failure() {
+            return Step::Failed {
+                target: latest,
+                pod: failure.pod.clone(),
+                reason: (self.verdict() != Verdict::Failed).then(|| failure.reason.clone()),
+                next,
+            };
+        }
+        match next {
             // The old Pods can have the same revision, so their number shows no progress.
-            self.describe(wait)
-        } else if let Some(wait) = waiting
-            && self.summary.members.is_empty()
-        {
-            self.describe(wait)
-        } else {
-            let members = &self.summary.members;
-            let rows = members.iter().filter_map(|member| member.row);
-            let updated = rows.filter(|row| row.revision == latest && row.slot.is_none());
-            let (updated, members) = (updated.count(), members.len());
-            format!("{updated} of {members} Pods updated{next}")
+            Some(next) if is_updating || members.is_empty() => Step::Waiting(next),
+            next => {
+                let rows = members.iter().filter_map(|member| member.row);
+                let updated = rows.filter(|row| row.revision == latest && row.slot.is_none());
+                Step::Updating {
+                    updated: updated.count(),
+                    members: members.len(),
+                    next,
+                }
+            }
         }
     }
 
-    /// Describes a wait. Only the workload's status shows how far its rolling update is.
-    fn describe(&self, wait: &Wait) -> String {
-        if let (Wait::Update(Update::Progressing, unready), Some(object)) =
-            (wait, self.owner.object())
-            && let (Some(_), Some(PodCounts { new, old })) =
-                (object.workload.update, object.pod_counts)
-        {
-            let unready = match unready.len() {
-                0 => String::new(),
-                count => format!(", {count} not ready"),
-            };
-            return format!(
-                "waiting for the workload's rolling update: {new} of {} new Pods created, {} left{unready}",
-                object.workload.replicas,
-                printable::count(old as u64, "old Pod")
-            );
+    /// Adds the workload's progress or the missing Secrets to a wait.
+    fn obstacle(&self, wait: &Wait) -> Obstacle {
+        match wait {
+            Wait::Update(Update::Progressing, unready)
+                if let Some(object) = self.owner.object()
+                    && let (Some(_), Some(counts)) =
+                        (object.workload.update, object.pod_counts) =>
+            {
+                Obstacle::RollingUpdate {
+                    counts,
+                    replicas: object.workload.replicas,
+                    unready: unready.len(),
+                }
+            }
+            // This update waits for the user, so a change among its unready Pods is not a new step.
+            Wait::Update(update, _) if *update != Update::Progressing => {
+                Wait::Update(*update, Vec::new()).into()
+            }
+            Wait::Inputs(_) => Obstacle::Wait {
+                wait: wait.clone(),
+                absent_secrets: self.absent_secrets.clone(),
+            },
+            _ => wait.clone().into(),
         }
-        wait.to_string()
     }
 
     /// Returns the warnings as the command prints them.
