@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use kubesup_rollout::ConfigMapRevisionId;
+
 use super::LogRecord;
 
 /// How long a blocker must last before it is logged.
@@ -60,31 +62,66 @@ pub(super) enum Reporting {
     Elsewhere,
 }
 
+/// The source of the description of a failure on this member, in a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OwnFailure {
+    /// This member's error, which the rollout state does not show yet.
+    Local(ConfigMapRevisionId),
+    /// The rollout state, which repeats that error without the program's output.
+    Recorded(ConfigMapRevisionId),
+}
+
 /// The log messages about the current rejections and rollbacks.
 #[derive(Debug, Default)]
-pub(super) struct RejectionLog(Vec<String>);
+pub(super) struct RejectionLog {
+    failure: Option<String>,
+    own_failure: Option<OwnFailure>,
+    errors: Vec<String>,
+}
 
 impl RejectionLog {
     /// Returns a record for each new reason why the latest revision is not accepted, or one if no reason remains.
+    ///
+    /// `own_failure` is the source of `failure`, if the revision has failed on this member of a group.
     pub(super) fn update(
         &mut self,
-        rollbacks: impl Iterator<Item = String>,
+        failure: Option<String>,
+        own_failure: Option<OwnFailure>,
         errors: Vec<String>,
         is_retrying: bool,
     ) -> Vec<LogRecord> {
-        let errors = errors.into_iter();
-        let errors = errors.map(|line| format!("configuration rejected: {line}"));
-        let logged = std::mem::replace(&mut self.0, rollbacks.chain(errors).collect());
+        let logged = std::mem::replace(
+            self,
+            RejectionLog {
+                failure,
+                own_failure,
+                errors,
+            },
+        );
         // A newer edit can still be untested, so the message does not call it valid. A retry can fail again.
-        if self.0.is_empty() && !logged.is_empty() && !is_retrying {
+        if self.is_empty() && !logged.is_empty() && !is_retrying {
             return vec![LogRecord::info(
                 "the previous configuration error no longer applies",
             )];
         }
-        // The rollout state repeats this member's own failure, without the program's output.
-        let is_logged = |message: &str| logged.iter().any(|it| it.starts_with(message));
-        let new = self.0.iter().filter(|message| !is_logged(message));
-        new.cloned().map(LogRecord::warn).collect()
+        let is_repeated = match (logged.own_failure, own_failure) {
+            (Some(OwnFailure::Local(local)), Some(OwnFailure::Recorded(recorded))) => {
+                local == recorded
+            }
+            _ => self.failure == logged.failure,
+        };
+        let mut records = Vec::new();
+        if !is_repeated {
+            records.extend(self.failure.clone().map(LogRecord::warn));
+        }
+        for line in self.errors.iter().filter(|it| !logged.errors.contains(it)) {
+            records.push(LogRecord::warn(format!("configuration rejected: {line}")));
+        }
+        records
+    }
+
+    fn is_empty(&self) -> bool {
+        self.failure.is_none() && self.errors.is_empty()
     }
 }
 
@@ -202,6 +239,8 @@ impl fmt::Display for HumanDuration {
 
 #[cfg(test)]
 mod tests {
+    use kubesup_rollout::{ConfigMapRevision, Contents};
+
     use super::*;
     use crate::Level;
 
@@ -226,6 +265,32 @@ mod tests {
             }
         }
         logged
+    }
+
+    #[test]
+    fn recorded_failure_does_not_repeat_local_failure() {
+        let revision = ConfigMapRevision::new(Contents::new()).id();
+        let mut log = RejectionLog::default();
+        let mut count = |message: &str, source| {
+            log.update(Some(message.to_owned()), source, Vec::new(), false)
+                .len()
+        };
+        let recorded = Some(OwnFailure::Recorded(revision));
+        assert_eq!(count("GET /a failed", Some(OwnFailure::Local(revision))), 1);
+        assert_eq!(count("GET failed", recorded), 0);
+        assert_eq!(count("GET failed", recorded), 0);
+        assert_eq!(count("the retry failed", recorded), 1);
+        assert_eq!(count("failed on another Pod", None), 1);
+    }
+
+    #[test]
+    fn error_that_begins_like_previous_error_is_logged() {
+        let mut log = RejectionLog::default();
+        let mut count = |error: &str| log.update(None, None, vec![error.to_owned()], false).len();
+        assert_eq!(
+            ["status 127", "status 1", "status 1"].map(&mut count),
+            [1, 1, 0]
+        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use kubesup_state::RevisionId;
 
 use super::Rollout;
 use crate::announce::{PodEvent, reported};
-use crate::blocker_log::{Blocker, Reporting};
+use crate::blocker_log::{Blocker, OwnFailure, Reporting};
 use crate::configuration::Revision;
 use crate::error::{RevisionError, Rollback};
 use crate::status_body::{FailureBody, RolloutBody, RolloutMemberBody};
@@ -141,6 +141,17 @@ impl Rollout {
             }),
             None => self.status.latest_failure.clone(),
         }
+    }
+
+    /// Returns the source of [`Rollout::failure`], if the latest revision has failed on this member of a group.
+    pub(crate) fn own_failure(&self) -> Option<OwnFailure> {
+        self.status.latest_failure.as_ref()?;
+        if let Some((revision, _)) = self.failure {
+            return Some(OwnFailure::Local(revision));
+        }
+        let (config, member) = self.member.as_ref()?;
+        let group = member.group()?;
+        (group.failure()?.pod == config.name).then_some(OwnFailure::Recorded(group.target))
     }
 
     pub(super) fn refresh_status(&mut self) {

@@ -21,9 +21,12 @@ impl Service {
             self.blocker_log = BlockerLog::default();
             return;
         }
-        let rollbacks = self.failure_lines().into_iter();
+        let failure = self.rollout.failure().map(|it| it.message);
+        let own_failure = self.rollout.own_failure();
         let (errors, is_retrying) = (self.error_lines(), self.rollout.is_retrying());
-        let lines = self.rejection_log.update(rollbacks, errors, is_retrying);
+        let lines = self
+            .rejection_log
+            .update(failure, own_failure, errors, is_retrying);
         self.outputs.extend(lines.into_iter().map(Output::Log));
         let blockers = self.blockers();
         let lines = self

@@ -55,7 +55,7 @@ impl Service {
     }
 
     /// Returns one line for each failed change.
-    pub(super) fn failure_lines(&self) -> Vec<String> {
+    fn failure_lines(&self) -> Vec<String> {
         self.rollout
             .failure()
             .into_iter()
