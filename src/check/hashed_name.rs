@@ -18,7 +18,7 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
             );
             findings.push(
                 Finding::new(Rule::HashedName, text)
-                    .with_key(format!("{ANNOTATION_PREFIX}{setting}"))
+                    .with_key(format!("{ANNOTATION_PREFIX}{}", setting.name()))
                     .with_suggestion(&[
                         "options: {disableNameSuffixHash: true}   # in its generator",
                     ]),

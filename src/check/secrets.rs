@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kubesup_manifests::{MissingKey, Objects};
 use kubesup_render::template::undefined::UnknownValues;
 use kubesup_settings::keys::hint;
-use kubesup_settings::{ObjectKind, Settings};
+use kubesup_settings::{Key, ObjectKind, Settings};
 use kubesup_state::References;
 
 use crate::finding::Finding;
@@ -46,8 +46,8 @@ impl ExternalSecrets {
             }
             external.names.insert(object.name.clone());
             match setting {
-                "env" => external.values.env = true,
-                "files" => external.values.files = true,
+                Key::Env => external.values.env = true,
+                Key::Files => external.values.files = true,
                 _ => external.values.cfg = true,
             }
         }

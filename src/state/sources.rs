@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kubesup_settings::{EnvRef, FilesRef, ObjectKind as Kind, ObjectRef, Settings};
+use kubesup_settings::{EnvRef, FilesRef, Key, ObjectKind as Kind, ObjectRef, Settings};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::config_map::Content;
@@ -64,19 +64,23 @@ impl References {
         }
     }
 
-    /// Returns each reference with the name of its setting.
-    pub fn iter(&self) -> impl Iterator<Item = (&'static str, Kind, &ObjectRef)> {
+    /// Returns each reference with its setting.
+    pub fn iter(&self) -> impl Iterator<Item = (Key, Kind, &ObjectRef)> {
         let lists = [
-            ("config", Kind::ConfigMap, &self.config),
-            ("secrets", Kind::Secret, &self.secrets),
-            ("hooks", Kind::ConfigMap, &self.hooks),
-            ("templates", Kind::ConfigMap, &self.templates),
+            (Key::Config, Kind::ConfigMap, &self.config),
+            (Key::Secrets, Kind::Secret, &self.secrets),
+            (Key::Hooks, Kind::ConfigMap, &self.hooks),
+            (Key::Templates, Kind::ConfigMap, &self.templates),
         ];
         lists
             .into_iter()
             .flat_map(|(setting, kind, list)| list.iter().map(move |one| (setting, kind, one)))
-            .chain(self.files.iter().map(|of| ("files", of.kind, &of.object)))
-            .chain(self.env.iter().map(|of| ("env", of.kind, &of.object)))
+            .chain(
+                self.files
+                    .iter()
+                    .map(|of| (Key::Files, of.kind, &of.object)),
+            )
+            .chain(self.env.iter().map(|of| (Key::Env, of.kind, &of.object)))
     }
 
     /// Returns whether a reference matches the object, whether or not the object exists.

@@ -14,7 +14,7 @@ use crate::package::problems::truncate_middle;
 
 /// An error from parsing or rendering a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}{origin}{}: {kind}", kind.prefix(), position(*line, *column))]
+#[error("{}: {kind}", self.heading())]
 pub struct TemplateError {
     origin: Location,
     /// The 1-based line number.
@@ -107,19 +107,15 @@ const INVALID_SYNTAX: &str = "invalid Handlebars syntax; if the braces are meant
 
 impl Located for TemplateError {
     fn marked(&self) -> String {
-        let message = self.to_string();
-        match &self.kind {
-            ErrorKind::Parse(reason) | ErrorKind::Render(reason) => {
-                let start = message.strip_suffix(&*Audience::Trusted.view(reason));
-                format!("{}{reason}", start.unwrap_or_default())
-            }
+        let cause = match &self.kind {
+            ErrorKind::Parse(reason) | ErrorKind::Render(reason) => reason.clone(),
             // These messages quote a whole tag.
             ErrorKind::OldPath { .. } | ErrorKind::JoinedLines { .. } => {
-                let (start, tag) = message.split_at(message.find("{{").unwrap_or_default());
-                format!("{start}{}", private::mark(tag))
+                private::mark(&self.kind.to_string())
             }
-            _ => message,
-        }
+            kind => kind.to_string(),
+        };
+        format!("{}: {cause}", self.heading())
     }
 
     fn line(&self) -> Option<usize> {
@@ -132,6 +128,12 @@ impl Located for TemplateError {
 }
 
 impl TemplateError {
+    /// Returns the part of the message before the cause.
+    fn heading(&self) -> String {
+        let position = position(self.line, self.column);
+        format!("{}{}{position}", self.kind.prefix(), self.origin)
+    }
+
     pub(super) fn parse(origin: &Location, error: &handlebars::TemplateError) -> Self {
         let (line, column) = error.pos().unzip();
         TemplateError {

@@ -40,7 +40,7 @@ impl Store {
             if present == Some(false) && reference.optional {
                 continue;
             }
-            problems.extend(self.missing_object(setting, kind, name, present));
+            problems.extend(self.missing_object(setting.name(), kind, name, present));
             if let Some(live) = watched.and_then(|watched| named_object(kind, watched)) {
                 let (part, object) = shared(part, live);
                 objects.insert(part, object);

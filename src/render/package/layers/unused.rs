@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kubesup_settings::keys::did_you_mean;
-use kubesup_settings::truncate;
+use kubesup_settings::{Key, truncate};
 use kubesup_state::{Part, Sensitivity, Sources};
 use serde_json::{Map, Value};
 
@@ -88,7 +88,7 @@ impl Layers {
 fn objects_with_other_uses(sources: &Sources) -> BTreeSet<String> {
     let references = sources.references.iter();
     references
-        .filter(|(setting, ..)| !matches!(*setting, "config" | "secrets"))
+        .filter(|(setting, ..)| !matches!(*setting, Key::Config | Key::Secrets))
         .map(|(_, kind, object)| sources.name(&Part::named(kind, &object.name)))
         .collect()
 }
