@@ -240,8 +240,10 @@ fn healthy(snapshot: &Snapshot) -> Vec<String> {
     }
     let mut reasons = Vec::new();
     // A main process can keep running although it cannot use its files.
-    if snapshot.status.is_starting {
-        reasons.clone_from(&snapshot.ignored_check_errors);
+    if snapshot.status.is_starting()
+        && let Some(failure) = &snapshot.ignored_check
+    {
+        reasons.clone_from(&failure.errors);
     }
     let health = snapshot.status.health_line();
     reasons.push(truncate::line(&printable::line(&health)));
@@ -258,7 +260,7 @@ fn config(snapshot: &Snapshot) -> Vec<String> {
         &snapshot.observed.problem_lines(),
         &snapshot.pending,
     ];
-    let check = snapshot.check_failure.as_ref();
+    let check = snapshot.check_failure();
     let check = check.map(|error| format!("the running program's files fail the check: {error}"));
     let reasons = parts.into_iter().flatten().chain(&check);
     truncate::lines(reasons.chain(&snapshot.status.reconfigure_failure))

@@ -152,7 +152,7 @@ pub(super) fn body(
             pending_settings: truncate::lines(&snapshot.pending),
             drifted: truncate::lines(&snapshot.drifted),
             reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),
-            check_failure: snapshot.check_failure.clone(),
+            check_failure: snapshot.check_failure(),
         },
         revisions: RevisionsBody {
             latest: revisions.latest.map(revision),

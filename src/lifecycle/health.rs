@@ -6,7 +6,7 @@ use kubesup_election::ProgramHealth;
 
 use super::CheckKind;
 use super::restart::Jitter;
-use super::status::{Condition, Health};
+use super::status::{Condition, Health, Starting};
 
 /// The maximum interval between regular health checks after a warning, or while the program is starting.
 ///
@@ -124,9 +124,13 @@ impl HealthChecks {
         }
     }
 
-    /// Returns whether the failures so far may only mean that the program is still starting.
-    pub(super) fn is_pending(&self, threshold: u32) -> bool {
-        self.is_passing.is_none() && self.failures < threshold
+    /// Returns the progress toward the first passed check, or `None` after that check.
+    pub(super) fn starting(&self, threshold: u32) -> Option<Starting> {
+        match self.condition() {
+            Condition::Starting if self.failures < threshold => Some(Starting::BelowThreshold),
+            Condition::Starting => Some(Starting::AtThreshold),
+            Condition::Healthy | Condition::Failing(_) => None,
+        }
     }
 
     /// Makes the time until a restart begin again with the next failure.

@@ -13,7 +13,7 @@ use kubesup_settings::{EnvironmentDigest, SignalTarget};
 use super::health::HealthChecks;
 use super::reconfigure::ReloadState;
 use super::restart::{Jitter, Restarts};
-use super::status::{Condition, Ended, Health, LastProcess, Phase, Status, TerminationReason};
+use super::status::{Ended, Health, LastProcess, Phase, Status, TerminationReason};
 use super::stop::{Signals, Stop};
 use super::{Command, Event, Files, Hook, Notice, Now, Policy, RestartPermit, Verification};
 use crate::action::{LoadedFiles, PathSet};
@@ -246,8 +246,10 @@ impl Lifecycle {
             initialized: self.is_up(),
             health: self.health,
             health_reason: process.and_then(|it| it.health_reason.clone()),
-            is_starting: process.is_some() && self.condition() == Condition::Starting,
-            is_health_pending: process.is_some_and(|it| it.checks.is_pending(threshold)),
+            starting: match process {
+                Some(process) if self.has_check() => process.checks.starting(threshold),
+                _ => None,
+            },
             restart_count: self.restarts.count,
             total_restarts: self.starts.saturating_sub(1),
             next_restart_at: match self.state {

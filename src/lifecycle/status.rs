@@ -12,10 +12,6 @@ const STARTING: &str = "the program has not passed its first health check yet";
 
 /// The status of the service. Times are Unix seconds, as in Habitat's JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "the flags are independent facts"
-)]
 pub struct Status {
     /// The lifecycle phase.
     pub phase: Phase,
@@ -29,10 +25,9 @@ pub struct Status {
     pub health: Health,
     /// The output and exit of the last check, if its result was not OK.
     pub health_reason: Option<Arc<str>>,
-    /// Whether the main process has a health check, and has not passed it yet.
-    pub is_starting: bool,
-    /// Whether the main process has neither passed a health check nor reached `health-check-threshold` yet.
-    pub is_health_pending: bool,
+    /// The progress toward the first passed health check. `None` after that check, without a health check, or without
+    /// a main process.
+    pub starting: Option<Starting>,
     /// The number of restarts after failures since the last intentional restart.
     pub restart_count: u64,
     /// The number of restarts of the main process for any reason.
@@ -59,9 +54,14 @@ impl Status {
             && !self.stopping
     }
 
+    /// Returns whether the main process has a health check, and has not passed it yet.
+    pub fn is_starting(&self) -> bool {
+        self.starting.is_some()
+    }
+
     /// Returns a message that describes the health.
     pub fn health_line(&self) -> String {
-        match (self.is_starting, self.health_reason.as_deref()) {
+        match (self.is_starting(), self.health_reason.as_deref()) {
             (true, Some(reason)) => format!("{STARTING}: {reason}"),
             (true, None) => STARTING.to_owned(),
             (false, reason) => health_line(self.health, reason),
@@ -127,6 +127,15 @@ impl Health {
     pub fn is_passing(self) -> bool {
         matches!(self, Health::Ok | Health::Warning)
     }
+}
+
+/// The state of a main process that has not passed its health check yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Starting {
+    /// Fewer checks than `health-check-threshold` have failed, which is normal during startup.
+    BelowThreshold,
+    /// The failed checks have reached `health-check-threshold`.
+    AtThreshold,
 }
 
 /// The health of the program, as the verification of a change needs it.

@@ -34,7 +34,7 @@ pub(crate) fn line(notice: &Notice, status: &Status) -> LogRecord {
             }
         }
         // A long startup becomes a blocker, which is logged as a warning.
-        Notice::Health { .. } if status.is_starting => LogRecord::info(status.health_line()),
+        Notice::Health { .. } if status.is_starting() => LogRecord::info(status.health_line()),
         Notice::Health { health, .. } if *health != Health::Ok => {
             LogRecord::warn(notice.to_string())
         }

@@ -16,6 +16,7 @@ use kubesup_render::warning::RenderWarning;
 use kubesup_settings::Hook;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
+use kubesup_settings::truncate;
 use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
 use crate::RolloutStatus;
@@ -59,10 +60,8 @@ pub struct Snapshot {
     pub checking: bool,
     /// Why the `check` hook prevents the first start, although the files are on disk, one line each.
     pub first_check_errors: Vec<String>,
-    /// The errors of the `check` setting despite which the program has started, one line each.
-    pub ignored_check_errors: Vec<String>,
-    /// The error of the `check` setting, if it has failed again next to the healthy program.
-    pub check_failure: Option<String>,
+    /// The failure of the `check` setting despite which the program has started.
+    pub ignored_check: Option<IgnoredCheckFailure>,
     /// Why the latest revision was rejected or has failed, or why the cluster state is not written, one line each.
     pub config_errors: Vec<String>,
     /// The details of the `config_errors` that describe a rollback or a failed rollout.
@@ -83,6 +82,12 @@ impl Snapshot {
         let mut lines = self.observed.warning_lines();
         lines.extend(self.config.iter().flat_map(|config| config.ignored_keys()));
         lines
+    }
+
+    /// Returns the error of the `check` setting as one line, if it has failed again next to the healthy program.
+    pub fn check_failure(&self) -> Option<String> {
+        let failure = self.ignored_check.as_ref().filter(|it| it.is_repeated)?;
+        Some(truncate::line(&failure.errors.join("; ")))
     }
 
     /// Returns whether this Pod has the `leader` label, although its program is not the leader.
@@ -148,11 +153,19 @@ impl Snapshot {
             && self.restart_wait == other.restart_wait
             && self.checking == other.checking
             && self.first_check_errors == other.first_check_errors
-            && self.ignored_check_errors == other.ignored_check_errors
-            && self.check_failure == other.check_failure
+            && self.ignored_check == other.ignored_check
             && self.pending == other.pending
             && self.waiting == other.waiting
     }
+}
+
+/// A failure of the `check` setting despite which the program has started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IgnoredCheckFailure {
+    /// The errors of the last check, one line each.
+    pub errors: Vec<String>,
+    /// Whether the check has failed again next to the healthy program.
+    pub is_repeated: bool,
 }
 
 /// The revision in each state that users see. [`RevisionsBody`](crate::status_body::RevisionsBody) defines the states.

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kubesup_lifecycle::status::Health;
+use kubesup_lifecycle::status::{Health, Starting};
 
 use super::{PodEvent, reported};
 use crate::snapshot::Snapshot;
@@ -35,7 +35,7 @@ impl WarningTracker {
             // The exit of the program has its own Event.
             _ if status.pid.is_none() => None,
             // The first check usually runs before the program listens.
-            _ if status.is_health_pending => None,
+            _ if status.starting == Some(Starting::BelowThreshold) => None,
             Health::Critical => Some("HealthCritical"),
             Health::Unknown if status.health_reason.is_some() => Some("HealthUnknown"),
             _ => None,

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::CheckResult;
-use kubesup_settings::truncate;
 
 use super::Configuration;
 use super::message::{Facts, Output};
@@ -15,6 +14,7 @@ use super::updater::{DiskUpdate, backoff};
 use crate::LogRecord;
 use crate::error::UpdateError;
 use crate::request::Purpose;
+use crate::snapshot::IgnoredCheckFailure;
 
 const FAILED: &str = "the program is running, but its files fail the check";
 
@@ -133,19 +133,18 @@ impl Configuration {
         }
     }
 
-    /// Returns the errors of the check despite which the program has started, one line each.
-    pub(crate) fn ignored_check_errors(&self) -> Vec<String> {
-        match &self.ignored_check {
-            IgnoredCheck::Pending(Some(error), _) | IgnoredCheck::Failed(error, _) => error.lines(),
-            _ => Vec::new(),
-        }
-    }
-
-    /// Returns the error of the last repetition, if it has failed.
-    pub(crate) fn check_failure(&self) -> Option<String> {
-        let IgnoredCheck::Failed(error, _) = &self.ignored_check else {
-            return None;
+    /// Returns the failure despite which the program has started.
+    pub(crate) fn ignored_check(&self) -> Option<IgnoredCheckFailure> {
+        let (error, is_repeated) = match &self.ignored_check {
+            IgnoredCheck::Pending(Some(error), _) => (error, false),
+            IgnoredCheck::Failed(error, _) => (error, true),
+            IgnoredCheck::Never | IgnoredCheck::Pending(None, _) | IgnoredCheck::Passed => {
+                return None;
+            }
         };
-        Some(truncate::line(&error.lines().join("; ")))
+        Some(IgnoredCheckFailure {
+            errors: error.lines(),
+            is_repeated,
+        })
     }
 }

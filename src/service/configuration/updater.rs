@@ -131,7 +131,8 @@ struct UnwrittenRefresh {
     failures: u32,
     /// The partial updates that have not reached the disk either.
     partial: Vec<DiskUpdate>,
-    /// The result of the last finished series of partial updates. It stays during the next series.
+    /// The result of the last finished series of partial updates. It stays during the next series, when
+    /// [`DiskUpdater::unwritten_binds`] also lists binds that have not been tried yet. Those must not fail an edit.
     rejected_binds: Vec<RejectedBind>,
 }
 

@@ -330,15 +330,15 @@ fn started_despite_check() -> Simulator {
 #[test]
 fn ignored_check_is_repeated_until_it_passes() {
     let mut simulator = started_despite_check();
-    assert_eq!(simulator.service.snapshot().check_failure, None);
+    assert_eq!(simulator.service.snapshot().check_failure(), None);
     simulator.end_check(1, &["no such host"]);
     let snapshot = simulator.service.snapshot();
     let expected = "the check command exited with status 1: no such host";
-    assert_eq!(snapshot.check_failure.as_deref(), Some(expected));
+    assert_eq!(snapshot.check_failure().as_deref(), Some(expected));
     assert_eq!(snapshot.config_errors, [""; 0]);
     simulator.advance(6 * S);
     simulator.end_check(0, &[]);
-    assert_eq!(simulator.service.snapshot().check_failure, None);
+    assert_eq!(simulator.service.snapshot().check_failure(), None);
     simulator.advance(600 * S);
     assert_eq!(
         (simulator.checks.len(), &*simulator.started),
@@ -352,5 +352,5 @@ fn exit_of_program_cancels_repeated_check() {
     simulator.end(Hook::Run, 1);
     assert!(simulator.killed.contains(&Hook::Check));
     simulator.end_check(137, &[]);
-    assert_eq!(simulator.service.snapshot().check_failure, None);
+    assert_eq!(simulator.service.snapshot().check_failure(), None);
 }
