@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 use std::fmt;
 
-use kubesup_service::status_body::CheckBody;
+use kubesup_lifecycle::status::Phase;
+use kubesup_service::status_body::{CheckBody, CheckName};
+use kubesup_state::RevisionId;
 
-use super::changes;
-use super::status::{Status, name};
+use super::{PodStatus, Status, changes, pod_name};
 use crate::commands::rollout::program_error::program_error;
 
 /// The number of lines of a program's error in a cause. The very last line is often only a summary, as with `nginx -t`.
@@ -14,10 +15,11 @@ use crate::commands::rollout::program_error::program_error;
 /// At the limit, the earlier lines appear only in `kubesup history`.
 const MAX_PROGRAM_LINES: usize = 3;
 
-/// One reason why a check fails.
+/// One reason why a check or the query of a Pod fails.
 #[derive(Debug, PartialEq)]
 pub(super) struct Cause<'a> {
-    pub(super) check: &'a CheckBody,
+    /// The check, or `None` if the Pod could not be queried.
+    pub(super) check: Option<&'a CheckBody>,
     error: String,
     /// The failed rollout or the rollback that the error has caused.
     effect: Option<&'a str>,
@@ -25,8 +27,8 @@ pub(super) struct Cause<'a> {
 
 impl fmt::Display for Cause<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.check.name.is_empty() {
-            write!(f, "{}: ", self.check.name)?;
+        if let Some(check) = self.check {
+            write!(f, "{}: ", check.name)?;
         }
         f.write_str(&self.error)?;
         match self.effect {
@@ -47,11 +49,11 @@ impl Cause<'_> {
 /// Returns the distinct causes, in order of decreasing importance.
 pub(super) fn of(status: &Status) -> Vec<Cause<'_>> {
     let mut checks: Vec<_> = status.checks.iter().filter(|check| !check.ok).collect();
-    checks.sort_by_key(|check| match check.name.as_str() {
+    checks.sort_by_key(|check| match check.name.known() {
         // Another check explains why the program has not started.
-        "running" | "healthy" if status.phase == "waiting" => 3,
+        Some(CheckName::Running | CheckName::Healthy) if status.phase == Phase::Waiting => 3,
         // The program is restarting or stopping, which its health can explain.
-        "running" if status.pid.is_some() => 1,
+        Some(CheckName::Running) if status.pid.is_some() => 1,
         _ if check.required => 0,
         _ => 2,
     });
@@ -68,20 +70,31 @@ pub(super) fn of(status: &Status) -> Vec<Cause<'_>> {
 }
 
 /// Returns the distinct causes of several Pods, each in its most detailed form and with the names of its Pods.
-pub(super) fn shared(all: &[Status]) -> Vec<(Cause<'_>, Vec<&str>)> {
+pub(super) fn shared(all: &[PodStatus]) -> Vec<(Cause<'_>, Vec<&str>)> {
     let mut shared: Vec<(Cause<'_>, Vec<&str>)> = Vec::new();
     for status in all {
-        for cause in of(status) {
+        let (pod, causes) = match status {
+            Ok(status) => (pod_name(status), of(status)),
+            Err(error) => {
+                let cause = Cause {
+                    check: None,
+                    error: error.message.clone(),
+                    effect: None,
+                };
+                (error.pod.as_str(), vec![cause])
+            }
+        };
+        for cause in causes {
             let mut known = shared.iter_mut();
             match known.find(|(it, _)| cause.repeats(it) || it.repeats(&cause)) {
                 Some((known, pods)) => {
                     if !cause.repeats(known) {
                         *known = cause;
                     }
-                    pods.push(name(status));
+                    pods.push(pod);
                     pods.dedup();
                 }
-                None => shared.push((cause, vec![name(status)])),
+                None => shared.push((cause, vec![pod])),
             }
         }
     }
@@ -107,14 +120,15 @@ fn cause<'a>(status: &Status, check: &'a CheckBody, reason: &'a str) -> Cause<'a
         _ => (None, reason),
     };
     let error = failure.and_then(|it| it.reason.as_deref()).unwrap_or(error);
-    let is_own = failure.is_some_and(|it| it.pod.as_deref().is_none_or(|pod| pod == name(status)));
+    let is_own =
+        failure.is_some_and(|it| it.pod.as_deref().is_none_or(|pod| pod == pod_name(status)));
     let complete = if is_own {
         complete_error(status, error)
     } else {
         None
     };
     Cause {
-        check,
+        check: Some(check),
         error: complete.unwrap_or_else(|| error.to_owned()),
         effect,
     }
@@ -122,7 +136,7 @@ fn cause<'a>(status: &Status, check: &'a CheckBody, reason: &'a str) -> Cause<'a
 
 /// Adds the program's last lines to the error of the latest revision. Only the history of the failed Pod has them.
 fn complete_error(status: &Status, summary: &str) -> Option<String> {
-    let config_maps = status.revisions.latest.as_ref()?.id.split('-').next()?;
+    let config_maps = RevisionId::config_maps_of(&status.revisions.latest.as_ref()?.id);
     let revision = serde_json::from_value(config_maps.into()).ok()?;
     let history: Vec<_> = status.last_changes.iter().map(changes::parse).collect();
     let lines = program_error(&history, revision, summary);

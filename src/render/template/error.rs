@@ -9,12 +9,12 @@ use super::limits::Exceeded;
 use super::nesting::LIMIT;
 use super::scan::mustaches;
 use crate::package::Source;
-use crate::package::location::{Located, Location};
+use crate::package::location::{Located, Location, position};
 use crate::package::problems::truncate_middle;
 
 /// An error from parsing or rendering a template.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}{origin}{}: {kind}", kind.prefix(), at(*line, *column))]
+#[error("{}: {kind}", self.heading())]
 pub struct TemplateError {
     origin: Location,
     /// The 1-based line number.
@@ -105,30 +105,17 @@ impl ErrorKind {
 const INVALID_SYNTAX: &str = "invalid Handlebars syntax; if the braces are meant for the program, move the file to \
     kubesup.dev/files, or put the text between {{{{raw}}}} and {{{{/raw}}}}";
 
-/// Formats the known parts of a position, to follow an origin.
-pub(super) fn at(line: Option<usize>, column: Option<usize>) -> String {
-    match (line, column) {
-        (Some(line), Some(column)) => format!(", line {line}, column {column}"),
-        (Some(line), None) => format!(", line {line}"),
-        _ => String::new(),
-    }
-}
-
 impl Located for TemplateError {
     fn marked(&self) -> String {
-        let message = self.to_string();
-        match &self.kind {
-            ErrorKind::Parse(reason) | ErrorKind::Render(reason) => {
-                let start = message.strip_suffix(&*Audience::Trusted.view(reason));
-                format!("{}{reason}", start.unwrap_or_default())
-            }
+        let cause = match &self.kind {
+            ErrorKind::Parse(reason) | ErrorKind::Render(reason) => reason.clone(),
             // These messages quote a whole tag.
             ErrorKind::OldPath { .. } | ErrorKind::JoinedLines { .. } => {
-                let (start, tag) = message.split_at(message.find("{{").unwrap_or_default());
-                format!("{start}{}", private::mark(tag))
+                private::mark(&self.kind.to_string())
             }
-            _ => message,
-        }
+            kind => kind.to_string(),
+        };
+        format!("{}: {cause}", self.heading())
     }
 
     fn line(&self) -> Option<usize> {
@@ -141,6 +128,12 @@ impl Located for TemplateError {
 }
 
 impl TemplateError {
+    /// Returns the part of the message before the cause.
+    fn heading(&self) -> String {
+        let position = position(self.line, self.column);
+        format!("{}{}{position}", self.kind.prefix(), self.origin)
+    }
+
     pub(super) fn parse(origin: &Location, error: &handlebars::TemplateError) -> Self {
         let (line, column) = error.pos().unzip();
         TemplateError {

@@ -9,7 +9,7 @@ use kubesup_state::RevisionId;
 
 use super::Rollout;
 use crate::announce::{PodEvent, reported};
-use crate::blocker_log::{Blocker, Reporting};
+use crate::blocker_log::{Blocker, OwnFailure, Reporting};
 use crate::configuration::Revision;
 use crate::error::{RevisionError, Rollback};
 use crate::status_body::{FailureBody, RolloutBody, RolloutMemberBody};
@@ -143,6 +143,17 @@ impl Rollout {
         }
     }
 
+    /// Returns the source of [`Rollout::failure`], if the latest revision has failed on this member of a group.
+    pub(crate) fn own_failure(&self) -> Option<OwnFailure> {
+        self.status.latest_failure.as_ref()?;
+        if let Some((revision, _)) = self.failure {
+            return Some(OwnFailure::Local(revision));
+        }
+        let (config, member) = self.member.as_ref()?;
+        let group = member.group()?;
+        (group.failure()?.pod == config.name).then_some(OwnFailure::Recorded(group.target))
+    }
+
     pub(super) fn refresh_status(&mut self) {
         if !self.has_joined {
             return;
@@ -176,7 +187,7 @@ impl Rollout {
             .map(|it| it.1);
         let waiting = summary.waiting;
         status.body = RolloutBody {
-            phase: group.map(|group| group.phase().to_string()),
+            phase: group.map(|group| group.phase().into()),
             revision: attempted.map(|it| it.to_string()),
             latest: latest.map(|it| it.to_string()),
             target: group.map(|group| group.target.to_string()),

@@ -55,7 +55,7 @@ impl Service {
     }
 
     /// Returns one line for each failed change.
-    pub(super) fn failure_lines(&self) -> Vec<String> {
+    fn failure_lines(&self) -> Vec<String> {
         self.rollout
             .failure()
             .into_iter()
@@ -111,8 +111,7 @@ impl Service {
             missing_members: configuration.missing_members().cloned(),
             restart_wait: self.restart_gate.wait(),
             checking: configuration.is_checking(),
-            ignored_check_errors: self.configuration.ignored_check_errors(),
-            check_failure: configuration.check_failure(),
+            ignored_check: configuration.ignored_check(),
             first_check_errors: configuration.first_check_errors(),
             config_errors: self.config_errors(),
             new_pod_errors: configuration.new_pod_errors(&self.facts()),
