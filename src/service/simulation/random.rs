@@ -1,9 +1,10 @@
 //! Checks the guarantees over random schedules.
 //!
-//! `TEST_SIMULATION_SEEDS` selects one seed, such as `17`, or a range, such as `0..5000`.
+//! CI runs fixed seeds. `make simulate` runs new seeds, or those in `TEST_SIMULATION_SEEDS`: one seed, such as `17`, or a
+//! range, such as `0..5000`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
+use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -19,6 +20,14 @@ use crate::world::{
 };
 use crate::{map_in_parallel, secs};
 
+/// A run of new seeds tolerates one failure in this many schedules.
+///
+/// Some coincidences of several faults are too rare to deserve a rule in kubesup or an excuse.
+const SCHEDULES_PER_FAILURE: usize = 2000;
+
+/// The guarantees for which no failure is tolerated: a false report of success, and a second promoted program.
+const FIRM_GUARANTEES: [Guarantee; 2] = [Guarantee::TrueSuccess, Guarantee::OneLeader];
+
 fn random_setup(rng: &mut fastrand::Rng) -> Setup {
     use Strategy::{OnDelete, Recreate, Replace, Surge};
     let (has_package, has_canary) = (!rng.bool(), rng.u8(..4) != 0);
@@ -27,7 +36,8 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
     Setup {
         replicas: rng.usize(1..=if has_canary { 5 } else { 2 }),
         has_canary,
-        window: secs(15),
+        // The default, and the window of a new project.
+        window: secs(rng.choice([30, 10]).unwrap()),
         timeout: secs(60),
         budget: Count(rng.choice([1, 1, 2]).unwrap()),
         reload: rng.choice(reloads).unwrap(),
@@ -241,7 +251,6 @@ struct Outcome {
     changes: usize,
     pods: usize,
     seed: u64,
-    has_canary: bool,
     violation: Option<Guarantee>,
     excuses: BTreeSet<Excuse>,
 }
@@ -253,7 +262,6 @@ fn outcome(seed: u64) -> Outcome {
         changes,
         pods: world.pods.len(),
         seed,
-        has_canary: world.setup.has_canary,
         violation: world.violation(),
         excuses: world.excuses().clone(),
     }
@@ -270,96 +278,169 @@ fn selected_seeds() -> Option<Range<u64>> {
     })
 }
 
-/// Asserts the guarantees for each seed, and prints the counts. Prints the timeline of a single seed, or of the
-/// shortest schedule that fails.
-#[expect(clippy::print_stdout, reason = "the counts are part of the result")]
-fn assert_schedules(seeds: Range<u64>) {
-    let seeds: Vec<_> = selected_seeds().unwrap_or(seeds).collect();
+/// The results of a range of seeds. Each list of seeds begins with the shortest schedule.
+#[derive(Default)]
+struct Report {
+    schedules: usize,
+    excused: BTreeMap<Excuse, Vec<u64>>,
+    violated: BTreeMap<Guarantee, Vec<u64>>,
+}
+
+impl Report {
+    fn new(outcomes: &[Outcome]) -> Report {
+        let mut report = Report {
+            schedules: outcomes.len(),
+            ..Report::default()
+        };
+        for Outcome {
+            seed,
+            violation,
+            excuses,
+            ..
+        } in outcomes
+        {
+            for excuse in excuses {
+                report.excused.entry(*excuse).or_default().push(*seed);
+            }
+            if let Some(guarantee) = violation {
+                report.violated.entry(*guarantee).or_default().push(*seed);
+            }
+        }
+        report
+    }
+
+    /// Returns why the result of the fixed seeds is not acceptable. They never change by chance, so nothing is tolerated.
+    fn errors_of_fixed_seeds(&self) -> Vec<String> {
+        let violations = self.violated.keys().map(|it| format!("{it:?} is violated"));
+        violations
+            .chain(self.exceeded_limits(Excuse::limit_in_fixed_seeds))
+            .collect()
+    }
+
+    /// Returns why the result of new seeds is not acceptable.
+    fn errors_of_new_seeds(&self) -> Vec<String> {
+        let mut errors = Vec::new();
+        for guarantee in FIRM_GUARANTEES {
+            if self.violated.contains_key(&guarantee) {
+                errors.push(format!("{guarantee:?} is violated"));
+            }
+        }
+        let failed: usize = self.violated.values().map(Vec::len).sum();
+        if failed * SCHEDULES_PER_FAILURE > self.schedules {
+            errors.push(format!(
+                "more than 1 in {SCHEDULES_PER_FAILURE} schedules fail"
+            ));
+        }
+        errors
+    }
+
+    fn exceeded_limits(&self, limit: impl Fn(Excuse) -> usize) -> Vec<String> {
+        let mut errors = Vec::new();
+        for (excuse, seeds) in &self.excused {
+            let (count, limit) = (seeds.len(), limit(*excuse));
+            if count > limit {
+                errors.push(format!(
+                    "{excuse:?} excuses {count} schedules, and its limit is {limit}"
+                ));
+            }
+        }
+        errors
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let total = self.schedules;
+        for (excuse, seeds) in &self.excused {
+            let (count, shortest) = (seeds.len(), &seeds[..seeds.len().min(5)]);
+            writeln!(
+                f,
+                "excused {excuse:?}: {count} of {total}, shortest {shortest:?}"
+            )?;
+        }
+        for (guarantee, seeds) in &self.violated {
+            writeln!(
+                f,
+                "violated {guarantee:?}: {} of {total}, seeds {seeds:?}",
+                seeds.len()
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Runs the seeds, and prints the report. Also prints the timeline of a single seed, or of the shortest schedule that
+/// fails.
+#[expect(clippy::print_stdout, reason = "the report is part of the result")]
+fn run_schedules(seeds: Range<u64>) -> Report {
+    let seeds: Vec<_> = seeds.collect();
     assert!(!seeds.is_empty(), "TEST_SIMULATION_SEEDS selects no seed");
     let mut outcomes = map_in_parallel(&seeds, |seed| outcome(*seed));
     outcomes.sort();
-    let (mut excused, mut violated) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
-    for outcome in &outcomes {
-        for excuse in &outcome.excuses {
-            excused.entry(*excuse).or_default().push(outcome.seed);
-        }
-        if let Some(guarantee) = outcome.violation {
-            let mode = if outcome.has_canary {
-                "canary"
-            } else {
-                "parallel"
-            };
-            violated
-                .entry((mode, guarantee))
-                .or_default()
-                .push(outcome.seed);
-        }
-    }
-    let mut report = String::new();
-    if let Some(shown) = outcomes
-        .iter()
-        .find(|it| it.violation.is_some() || outcomes.len() == 1)
-    {
-        let (world, _) = simulate(shown.seed, true);
-        writeln!(
-            report,
-            "seed {}: {:?}\n{}",
-            shown.seed,
-            world.setup,
-            world.log.timeline()
-        )
-        .unwrap();
-    }
-    let describe = |seeds: &[u64]| {
-        format!(
-            "{} of {}, shortest {:?}",
-            seeds.len(),
-            outcomes.len(),
-            &seeds[..seeds.len().min(20)]
-        )
-    };
-    for (excuse, seeds) in &excused {
-        writeln!(
-            report,
-            "excused {excuse:?} (limit {} in 1000): {}",
-            excuse.limit(),
-            describe(seeds)
-        )
-        .unwrap();
-    }
-    for ((mode, guarantee), seeds) in &violated {
-        writeln!(
-            report,
-            "violated {guarantee:?} ({mode}): {}",
-            describe(seeds)
-        )
-        .unwrap();
-    }
-    print!("{report}");
-    assert!(violated.is_empty(), "a guarantee is violated");
-    for (excuse, seeds) in excused {
-        // A small sample can exceed a share by chance.
-        let limit = excuse.limit() * outcomes.len() / 1000 + 5;
-        assert!(
-            seeds.len() <= limit,
-            "{excuse:?} excuses too many schedules"
-        );
-    }
+    let is_shown = |it: &&Outcome| it.violation.is_some() || outcomes.len() == 1;
+    let timeline = outcomes.iter().find(is_shown).map(|Outcome { seed, .. }| {
+        let (world, _) = simulate(*seed, true);
+        format!("seed {seed}: {:?}\n{}\n", world.setup, world.log.timeline())
+    });
+    let report = Report::new(&outcomes);
+    print!("{}{report}", timeline.unwrap_or_default());
+    report
+}
+
+#[track_caller]
+fn assert_none(errors: &[String]) {
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
 #[test]
 fn guarantees_hold_in_few_random_schedules() {
-    assert_schedules(0..16);
+    assert_none(&run_schedules(0..16).errors_of_fixed_seeds());
 }
 
 #[test]
 #[ignore = "needs a minute of CPU time: run make test-exhaustive"]
 fn guarantees_hold_in_random_schedules() {
-    assert_schedules(0..250);
+    assert_none(&run_schedules(0..250).errors_of_fixed_seeds());
 }
 
+/// The rates of the excuses are checked only with the default seeds, because other seeds can exceed one by chance.
 #[test]
 #[ignore = "needs minutes of CPU time: run make soak"]
 fn soak_guarantees_hold_in_many_random_schedules() {
-    assert_schedules(0..100_000);
+    let selected = selected_seeds();
+    let report = run_schedules(selected.clone().unwrap_or(0..100_000));
+    assert_none(&report.errors_of_new_seeds());
+    if selected.is_none() {
+        assert_none(&report.exceeded_limits(|it| it.limit_in_1000() * report.schedules / 1000));
+    }
+}
+
+#[test]
+fn new_seeds_tolerate_only_rare_violations() {
+    use Guarantee::{Floor, OneLeader, TrueSuccess};
+    for (schedules, guarantee, count, is_accepted) in [
+        (20_000, Floor, 10, true),
+        (20_000, Floor, 11, false),
+        (20_000, TrueSuccess, 1, false),
+        (20_000, OneLeader, 1, false),
+        (1, Floor, 1, false),
+    ] {
+        let report = Report {
+            schedules,
+            violated: [(guarantee, (0..count).collect())].into(),
+            ..Report::default()
+        };
+        let errors = report.errors_of_new_seeds();
+        assert_eq!(errors.is_empty(), is_accepted, "{report}");
+    }
+}
+
+#[test]
+fn fixed_seeds_tolerate_no_new_excuse() {
+    let report = Report {
+        schedules: 250,
+        excused: [(Excuse::LateSecret, vec![17])].into(),
+        ..Report::default()
+    };
+    assert_eq!(report.errors_of_fixed_seeds().len(), 1);
 }

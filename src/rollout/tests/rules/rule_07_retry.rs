@@ -1,7 +1,7 @@
 //! Tests rule 7: a failure is not final.
 
 use super::*;
-use crate::{Input, Outcome, PodId};
+use crate::{Outcome, PodId};
 
 /// Observes when the failure is lifted, so that the edit gets another canary.
 fn lifts_failure(pod: Fixture) -> When {

@@ -148,8 +148,25 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
 ];
 
 impl Excuse {
-    /// Returns the number of schedules in 1000 that may need the excuse.
-    pub fn limit(self) -> usize {
+    /// Returns how many of the 250 fixed seeds need the excuse. Lower the number after a fix. A change to the generator
+    /// or to the timing of a service gives the seeds other schedules, so compare the rates of `make simulate` first.
+    pub fn limit_in_fixed_seeds(self) -> usize {
+        match self {
+            Excuse::UndetectedHarm => 5,
+            Excuse::NoAccess => 4,
+            Excuse::StateOverridden => 3,
+            Excuse::Coincidence => 2,
+            Excuse::StaleView
+            | Excuse::LostCanary
+            | Excuse::OverdueRestart
+            | Excuse::RecentFault
+            | Excuse::UndoneRelease => 1,
+            _ => 0,
+        }
+    }
+
+    /// Returns the number of schedules in 1000 that may need the excuse, in the 100,000 seeds of `make soak`.
+    pub fn limit_in_1000(self) -> usize {
         EXCUSES.iter().find(|it| it.0 == self).unwrap().1
     }
 }
