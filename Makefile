@@ -150,7 +150,7 @@ simulate: ## Run the cluster simulation with new seeds [SEEDS=17] [SEEDS=0..5000
 	TEST_SIMULATION_SEEDS=$(SEEDS) cargo test --locked --profile baseline --package kubesup-service --test simulation -- \
 	  --ignored --nocapture random::soak
 
-attack: tests := cargo test --locked --workspace --test capabilities -- --include-ignored attack::
+attack: tests := cargo test --locked --workspace --test black_box -- --include-ignored attack::
 attack: build-optimized ## Send floods and hostile input over loopback, for a minute each
 	@$(require)
 	@$(install) $(control_plane)

@@ -138,7 +138,7 @@ def plan(tier: str) -> tuple[list[Queue], Counter]:
         tests = [test for test in tiers if tiers[test] == tier]
         if COMPUTING.match(executable.name):
             parts = [(computing, tests)]
-        elif executable.name.startswith("capabilities-"):
+        elif executable.name.startswith("black_box-"):
             slow = [test for test in tests if WAITING.search(test)]
             parts = [(waiting, slow), (main, [test for test in tests if test not in slow])]
         elif executable.name.startswith("library-"):
