@@ -53,7 +53,7 @@ demo-cluster: ## Run three supervisors with a real API server, until Ctrl-C
 	@$(require) utilities
 	@$(install) $(control_plane)
 	cargo build --locked --bin kubesup
-	@KUBESUP=target/debug/kubesup exec tests/compare/demo.py
+	@KUBESUP=target/debug/kubesup exec examples/demo-cluster/run.py
 
 image: ## Build the kubesup and demo images in target/image, without Docker
 	@# A missing shell for the demo must not fail the command after the build.

@@ -35,7 +35,7 @@ impl Demo {
         let log = tempfile::NamedTempFile::new().expect("a file");
         let output = || File::try_clone(log.as_file()).expect("a file");
         let api_port = Port::reserve();
-        let process = Command::new(repository().join("tests/compare/demo.py"))
+        let process = Command::new(repository().join("examples/demo-cluster/run.py"))
             .env("KUBESUP", binary())
             .env("TMPDIR", scratch.path())
             .env("DEMO_PORT", port.number().to_string())

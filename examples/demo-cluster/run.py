@@ -2,10 +2,14 @@
 """Runs examples/demo on a local control plane until Ctrl-C. README.md describes the environment variables."""
 
 import sys
+from pathlib import Path
 
-# Do not leave __pycache__ behind. This must precede the other imports.
+# These statements must precede the other imports.
 # ruff: noqa: E402
+# Do not leave __pycache__ behind.
 sys.dont_write_bytecode = True
+# The demo shares the control plane and the simulated kubelet with `make compare`.
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/compare"))
 
 import contextlib
 import ipaddress
@@ -19,7 +23,6 @@ import subprocess
 import tempfile
 import time
 from dataclasses import dataclass
-from pathlib import Path
 
 from cluster import PROGRAMS, REPOSITORY, Cluster, ClusterError, install, object_path
 from kubelet import TICK, Container, Environment, Kubelet, Pod, http_get
