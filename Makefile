@@ -100,10 +100,10 @@ test-node-short: node-programs ## Run the README, the guides, two official image
 compare-short: ## Run four scenarios of make compare
 	@$(require)
 	cargo build --locked --bin kubesup
-	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
+	KUBESUP=target/debug/kubesup tests/compare/simulated_rollouts.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
 compare-node-short: node-programs ## Run a subset of make compare-node
-	$(node) tests/node/compare/compare.py --short
+	$(node) tests/node/compare/edits_and_binds.py --short
 
 compare-failover-short: node-programs ## Run four scenarios of make compare-failover
 	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
@@ -167,10 +167,10 @@ audit: ## Check the dependencies for security advisories
 
 compare: build ## Compare canary rollouts with rolling updates [SCENARIOS=good-edit] [JOBS=8]
 	@$(require)
-	KUBESUP=$(binaries)/kubesup tests/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
+	KUBESUP=$(binaries)/kubesup tests/compare/simulated_rollouts.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
 
 compare-node: node-programs ## Compare kubesup with plain Kubernetes on a node [SCENARIOS=typo] [JOBS=10] [KEEP=yes]
-	$(node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
+	$(node) tests/node/compare/edits_and_binds.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
 compare-failover: node-programs ## Compare the Redis example with Sentinel on three nodes [SCENARIOS=hang] [JOBS=6]
 	$(node) tests/node/compare/failover.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)

@@ -159,7 +159,7 @@ prepare_etcd() { etcd=$("$here/rootfs.sh" etcd SIGTERM /usr/bin/etcd etcd-server
 machine_state >"$images/before"
 if [ $# -gt 1 ]; then
   shift
-  if [ "$1" -ef "$here/compare/compare.py" ]; then
+  if [ "$1" -ef "$here/compare/edits_and_binds.py" ]; then
     prepare_comparison
     NODE_IMAGES=$comparison_images
   elif [ "$1" -ef "$here/etcd.sh" ]; then

@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 . "$here/stock/registry.sh"
 
-# Fix the bridge's address before a concurrent script starts a Pod. compare/compare.py explains why.
+# Fix the bridge's address before a concurrent script starts a Pod. compare/base_trial.py explains why.
 ip link add cni0 address 02:00:0a:f4:00:01 type bridge
 # Starting many Pods must not delay the removal of an endpoint until after the drain. The node has its own PID
 # namespace, and each thread has its own priority.

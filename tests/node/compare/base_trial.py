@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
+from load import SOURCE_NETWORK
 from node import ApiServer, Pod, PodWatch
 
 T = TypeVar("T")
@@ -18,6 +19,18 @@ TIMEOUT = 150
 
 class Violation(Exception):
     """A condition does not hold. The trial ends."""
+
+
+def prepare_node() -> None:
+    """Prepares the files and the network for the clients."""
+    # Helm warns about a file that other users can read.
+    os.chmod(os.environ["KUBECONFIG"], 0o600)
+    os.environ["KUBECACHEDIR"] = f"{os.environ['NODE_WORK']}/cache"
+    # Without a fixed address, the bridge's address changes when a Pod is deleted, and the other Pods lose packets.
+    # The CNI plugin adopts a bridge that already exists.
+    if subprocess.run(["ip", "link", "show", "cni0"], capture_output=True).returncode != 0:
+        subprocess.run(["ip", "link", "add", "cni0", "address", "02:00:0a:f4:00:01", "type", "bridge"], check=True)
+    subprocess.run(["ip", "route", "replace", "local", SOURCE_NETWORK, "dev", "lo"], check=True)
 
 
 class BaseTrial:

@@ -20,12 +20,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from base_trial import Violation
-from compare import print_logs_in_ci, print_markdown
 from failover_scenarios import CLUSTER_FAULTS, POD_FAULTS, PROCEDURES, SPECIAL_TRIALS, run
 from failover_trial import HERE, ClusterTrial, KubesupTrial, RedisTrial, SentinelTrial
 from load import SOURCE_NETWORK
 from node import ApiServer
 from probe_scenarios import PROBE_SCENARIOS, OwnImageTrial, PlainTrial, WebTrial
+from report import print_logs_in_ci, print_markdown
 
 # The longest scenarios start first.
 SCENARIOS = PROCEDURES | POD_FAULTS | CLUSTER_FAULTS | PROBE_SCENARIOS

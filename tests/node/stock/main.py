@@ -13,12 +13,12 @@ from functools import partial
 from pathlib import Path
 
 from attacks import GuideChart, PlainChart, forge_and_recover, read_token, redirect_link
-from base_trial import Violation
-from compare import prepare_node, print_logs_in_ci
+from base_trial import Violation, prepare_node
 from deployments import HERE, FileProject, Plain, Project, TemplateProject
 from layouts import LAYOUTS, Layout
 from node import ApiServer
 from project_trial import FIRST
+from report import print_logs_in_ci
 
 EDIT = replace(FIRST, value="2")
 TYPO = replace(EDIT, setting="mispelled on;")

@@ -2,7 +2,7 @@
 """Runs each scenario of scenarios.py, project_scenarios.py and project_file_scenarios.py with and without kubesup.
 Runs each scenario of bind_scenarios.py once, with requests to a Service and through two proxies that bind it.
 
-    tests/node/run.sh BINARIES tests/node/compare/compare.py [OPTION...] [SCENARIO[:WAY]...]
+    tests/node/run.sh BINARIES tests/node/compare/edits_and_binds.py [OPTION...] [SCENARIO[:WAY]...]
 """
 
 import argparse
@@ -11,7 +11,6 @@ import os
 import shlex
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import time
@@ -24,13 +23,14 @@ import bind_scenarios  # noqa: F401 (the import registers the scenarios)
 import project_file_scenarios  # noqa: F401 (the import registers the scenarios)
 import project_scenarios  # noqa: F401 (the import registers the scenarios)
 import scenarios  # noqa: F401 (the import registers the scenarios)
+from base_trial import prepare_node
 from bind_trial import BindTrial, Route
-from load import SOURCE_NETWORK
 from node import ApiServer
 from project_bind_trial import ProjectBindTrial
 from project_file_trial import ProjectFileTrial
 from project_images import import_images
 from project_trial import ProjectTrial
+from report import print_logs_in_ci, print_markdown
 from trial import SCENARIOS, Gate, Result, Trial, Way
 
 # A trial to run. A bind scenario has no way, because its only trial measures every route.
@@ -78,18 +78,6 @@ def parse_arguments() -> tuple[list[Selection], argparse.Namespace]:
     if "NODE_KUBESUP" not in os.environ:
         parser.error("cannot find a test node; run make compare-node")
     return list(dict.fromkeys(selected)), options
-
-
-def prepare_node() -> None:
-    """Prepares the files and the network for the clients."""
-    # Helm warns about a file that other users can read.
-    os.chmod(os.environ["KUBECONFIG"], 0o600)
-    os.environ["KUBECACHEDIR"] = f"{os.environ['NODE_WORK']}/cache"
-    # Without a fixed address, the bridge's address changes when a Pod is deleted, and the other Pods lose packets.
-    # The CNI plugin adopts a bridge that already exists.
-    if subprocess.run(["ip", "link", "show", "cni0"], capture_output=True).returncode != 0:
-        subprocess.run(["ip", "link", "add", "cni0", "address", "02:00:0a:f4:00:01", "type", "bridge"], check=True)
-    subprocess.run(["ip", "route", "replace", "local", SOURCE_NETWORK, "dev", "lo"], check=True)
 
 
 def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: bool) -> dict[Key, Result]:
@@ -167,12 +155,6 @@ def describe(result: Result) -> dict[str, str]:
     }
 
 
-def print_markdown(header: list[str], rows: list[list[str]]) -> None:
-    widths = [max(map(len, column)) for column in zip(header, *rows, strict=True)]
-    for row in [header, ["-" * width for width in widths], *rows]:
-        print(f"| {' | '.join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))} |")
-
-
 def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) -> None:
     header = ["Scenario", "Way", *describe(Result()), "Result"]
     rows = [
@@ -201,14 +183,6 @@ def print_measurements(results: dict[Key, Result]) -> None:
         print()
         cells = [[row, *(values.get(way, "") for way in columns)] for row, values in rows.items()]
         print_markdown(["An edit of nginx's file", *columns.values()], cells)
-
-
-def print_logs_in_ci(directory: Path) -> None:
-    # CI discards the directory.
-    if os.environ.get("CI"):
-        # The timeline has the failed requests. It comes last, because a truncated log may show only its end.
-        for file in [*sorted(directory.glob("*.log")), directory / "timeline"]:
-            print(f"--- {file.name}", *file.read_text(errors="replace").splitlines()[-80:], sep="\n")
 
 
 def report_failures(violations: dict[Key, list[str]], log_directory: Path) -> None:
