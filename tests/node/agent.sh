@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Follows the guide for node agents with Unbound on three nodes, under continuous queries. The control is the same server
 # in a plain DaemonSet. Called by tests/node/run.sh. The arguments select steps, and the default is all steps.
+#
+# Node requirements: kubesup unbound-with-drill registry three-nodes
 # shellcheck disable=SC2329 # The loop at the end calls the steps by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"

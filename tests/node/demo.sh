@@ -4,6 +4,8 @@
 #
 # If DEMO_RESTRICTED is set, the demo runs under the restricted Pod Security Standard.
 # If NODE_PROOF is set, the script writes docs/sample-services-response.md to that path.
+#
+# Node requirements: kubesup demo next-demo
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP:?}"

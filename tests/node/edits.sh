@@ -2,6 +2,8 @@
 # Rolls out good and bad ConfigMap edits to three HAProxy Pods and three nginx Pods, while clients continuously send
 # requests through the Services. Then replaces the backend Pods and renews HAProxy's certificate.
 # Called by tests/node/run.sh.
+#
+# Node requirements: kubesup haproxy nginx
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/proxies.sh"
 

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Runs examples/etcd while a client writes keys: bootstrap, scaling, Pod deletion, and restarts after an edit.
-# Called by tests/node/run.sh. Requires the image etcd:node.
+# Called by tests/node/run.sh.
+#
+# Node requirements: kubesup-binary etcd
 set -euo pipefail
 export LC_ALL=C
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

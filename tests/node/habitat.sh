@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Runs two installed Habitat packages, a proxy with a bind and a database with a leader. Deploys them with the steps
 # of docs/how-to/migrate-from-habitat.md. Called by tests/node/run.sh.
+#
+# Node requirements: kubesup habitat/proxy habitat/database
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 work=$(mktemp -d)

@@ -2,6 +2,8 @@
 # Runs a hostile program as another user under a kubesup that runs as root, on a real emptyDir. The program must not gain
 # control of any path that kubesup trusts, in the first container or after a restart. A program that drops privileges
 # itself must not be able to change any file outside var/. Called by tests/node/run.sh.
+#
+# Node requirements: kubesup orphans
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP_TAG:?}"

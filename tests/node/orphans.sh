@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
 # Creates 10,000 orphans in a container with kubesup as PID 1. No zombie may remain. Called by tests/node/run.sh.
+#
+# Node requirements: orphans
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}"

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Runs the commands of the README, the tutorial and the guides for projects and charts, as a reader does. Called by
 # tests/node/run.sh. The arguments select tests, and the default is all tests.
+#
+# Node requirements: kubesup demo nginx unbound stock/nginx stock/busybox stock/broken registry helm helm-4
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"
@@ -35,7 +37,7 @@ test_example() {
 }
 
 prepare_node
-serve_images "$NODE_NGINX" "$NODE_BUSYBOX" "$NODE_BROKEN" "$NODE_UNBOUND"
+serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
 tests=()
 [ $# -gt 0 ] || set -- example project tutorial experiment daily file_environments templates stalls secret udp hang kinds \
   project_guides leader worker stuck_worker environments helm_3 helm_4 gate

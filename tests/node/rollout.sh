@@ -7,6 +7,8 @@
 # Clients must not connect before the Service's iptables rules exist. An early SYN leaves the node without NAT and stays in
 # conntrack for two minutes. A later connection with the same source port reuses that entry and fails with "no route to
 # host" after 3 s, regardless of the current rules. Like a Pod, the clients use a network namespace on the bridge.
+#
+# Node requirements: demo next-demo
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}"

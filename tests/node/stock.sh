@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Tests `kubesup init` with the layouts of official images. Called by tests/node/run.sh. The arguments select tests
 # from stock/main.py, and the default is all tests.
+#
+# Node requirements: kubesup stock-for-tests helm
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 . "$here/stock/registry.sh"

@@ -2,6 +2,8 @@
 # Adds kubesup to unmodified nginx, Redis and PostgreSQL images. Each image keeps its standard command and stop
 # signal, and is configured from a ConfigMap. The namespace enforces the restricted Pod Security Standard.
 # Called by tests/node/run.sh.
+#
+# Node requirements: kubesup nginx redis postgres
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP_TAG:?}" "${POSTGRESQL:?}"

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # Tests nginx projects on a node with cgroup v2, where an OOM kill ends the whole container, including kubesup. Called
 # by tests/node/run.sh, which starts the node in a qemu guest. The arguments select tests, and the default is all tests.
+#
+# Node requirements: kubesup stock/nginx registry guest-kernel
 # shellcheck source-path=tests/node
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail

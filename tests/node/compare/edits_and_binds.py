@@ -1,4 +1,5 @@
 #!/usr/bin/env python3
+# Node requirements: prometheus kubesup nginx haproxy nats redis stock/nginx helm
 """Runs each scenario of scenarios.py, project_scenarios.py and project_file_scenarios.py with and without kubesup.
 Runs each scenario of bind_scenarios.py once, with requests to a Service and through two proxies that bind it.
 

@@ -1,4 +1,5 @@
 #!/usr/bin/python3
+# Node requirements: kubesup-binary orphans sentinel three-nodes
 """Runs failover_scenarios.py and probe_scenarios.py on three test nodes, with kubesup and with a control.
 
     tests/node/run.sh BINARIES tests/node/compare/failover.py [--jobs N] [SCENARIO...]
