@@ -246,6 +246,6 @@ def bind_refused_edit(trial: BindTrial) -> None:
     trial.allow_errors(Route.HAPROXY, 2, because="HAProxy pauses its listeners for 2 s while it tries to use the port")
     edits = {Route.NGINX: {"port": "9631"}, Route.HAPROXY: {"config.yaml": "rules: bind :9631"}}
     update_backend_during_edit(trial, edits, rendered="9631")
-    trial.expect_gates(Gate.FAILED)
+    trial.expect_gates(Gate.FAILED, mentions="did not confirm the reload")
     # The ConfigMaps still contain the failed edit.
     update_backend(trial)

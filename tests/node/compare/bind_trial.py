@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 
 from base_trial import TIMEOUT, BaseTrial, Violation
@@ -38,10 +39,30 @@ class Route(enum.Enum):
 PROXIES = (Route.NGINX, Route.HAPROXY)
 
 
+@dataclass(frozen=True)
+class Certificate:
+    """The files of a self-signed certificate for the host `haproxy`."""
+
+    certificate: Path
+    key: Path
+
+    @staticmethod
+    def create(organization: str) -> "Certificate":
+        """A client can trust several certificates only if their organizations differ."""
+        files = Path(tempfile.mkdtemp(dir=os.environ["NODE_WORK"]))
+        command = (
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out crt "
+            f"-subj /O={organization}/CN=haproxy -addext subjectAltName=DNS:haproxy"
+        )
+        subprocess.run(command.split(), cwd=files, check=True, capture_output=True)
+        return Certificate(files / "crt", files / "key")
+
+
 class BindTrial(BaseTrial):
     def __init__(self, api: ApiServer, name: str, directory: Path) -> None:
         super().__init__(api, name, directory)
         self.results = {route: Result() for route in Route}
+        self.certificate = Certificate.create("first")
         self._loads: dict[Route, Load] = {}
         self._main_processes: dict[str, Process | None] = {}
         """The main process of each proxy when the load started, by the UID of its Pod."""
@@ -84,10 +105,14 @@ class BindTrial(BaseTrial):
 
     # Installation
 
+    def _read_manifests(self, manifests: Path) -> list[dict]:
+        """Returns the objects in a file or a directory."""
+        flags = ["--dry-run=client", "--validate=false", r'--output=jsonpath={@}{"\n"}']
+        return [json.loads(line) for line in self.kubectl("create", *flags, f"--filename={manifests}").splitlines()]
+
     def _create(self, manifests: Path, replicas: int, change_template: Callable[[dict], None]) -> None:
         """Creates the objects in a file or a directory, after it has changed their Deployment."""
-        flags = ["--dry-run=client", "--validate=false", r'--output=jsonpath={@}{"\n"}']
-        objects = [json.loads(line) for line in self.kubectl("create", *flags, f"--filename={manifests}").splitlines()]
+        objects = self._read_manifests(manifests)
         # The Deployment is last, so that its Pods find the other objects.
         objects.sort(key=lambda each: each["kind"] == "Deployment")
         objects[-1]["spec"]["replicas"] = replicas
@@ -114,9 +139,7 @@ class BindTrial(BaseTrial):
     ) -> None:
         """Deploys both examples, and does not wait. The functions change the Pod template and the files in config/."""
         files = Path(tempfile.mkdtemp(dir=os.environ["NODE_WORK"]))
-        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=haproxy"
-        subprocess.run([*command.split(), "-keyout", "key", "-out", "crt"], cwd=files, check=True, capture_output=True)
-        self.kubectl("create", "secret", "tls", "haproxy-tls", f"--cert={files}/crt", f"--key={files}/key")
+        self.store_certificate(self.certificate)
 
         def adapt(template: dict) -> None:
             container = template["spec"]["containers"][0]
@@ -142,7 +165,17 @@ class BindTrial(BaseTrial):
         self.wait_for_pods(*PROXIES)
         self.start_load()
 
+    def store_certificate(self, certificate: Certificate) -> None:
+        """Creates or updates HAProxy's Secret."""
+        flags = [f"--cert={certificate.certificate}", f"--key={certificate.key}", "--dry-run=client", "--output=json"]
+        secret = self.kubectl("create", "secret", "tls", "haproxy-tls", *flags)
+        self.kubectl("apply", "--server-side", "--validate=false", "--filename=-", stdin=secret)
+
     # Requests
+
+    def service_address(self, route: Route) -> str:
+        service = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/services/{route.workload}")
+        return service["spec"]["clusterIP"]
 
     def start_load(self, wait_for: tuple[Route, ...] = tuple(Route), to_pods: bool = False) -> None:
         """Starts to measure every route when those in `wait_for` respond. `to_pods` bypasses the proxies' Services."""
@@ -151,8 +184,7 @@ class BindTrial(BaseTrial):
             if to_pods and route in PROXIES:
                 address, port = self.pods(route)[0].address, PORT
             else:
-                service = self._api.request("GET", f"/api/v1/namespaces/{self.namespace}/services/{route.workload}")
-                address, port = service["spec"]["clusterIP"], SERVICE_PORT
+                address, port = self.service_address(route), SERVICE_PORT
             client = Client(http_get("/"), port)
             if route in wait_for:
                 self.wait_until(f"{route.value} responds", lambda: client.request(address, timeout=2).edit)
@@ -177,14 +209,17 @@ class BindTrial(BaseTrial):
             except Violation as violation:
                 self._fail(violation, route)
 
-    def expect_gates(self, expected: Gate) -> None:
-        for proxy in PROXIES:
+    def expect_gates(self, expected: Gate, mentions: str = "", proxies: tuple[Route, ...] = PROXIES) -> None:
+        """Expects a result for each proxy, and output that contains a text."""
+        for proxy in proxies:
             command = [os.environ["NODE_KUBESUP"], "rollout", "status", f"deployment/{proxy.workload}", "--wait"]
             status, output, errors = self._execute([*command, f"--namespace={self.namespace}"], TIMEOUT)
             self.log(f"the gate exited with status {status}\n{output}{errors}")
             self.results[proxy].gates.append(Gate(status))
             if Gate(status) is not expected:
                 self._fail(Violation(f"the gate's result is {Gate(status).name}, not {expected.name}"), proxy)
+            elif mentions not in output + errors:
+                self._fail(Violation(f'the gate does not mention "{mentions}"'), proxy)
 
     # Pods
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # Node requirements: prometheus kubesup nginx haproxy nats redis stock/nginx helm
 """Runs each scenario of scenarios.py, project_scenarios.py and project_file_scenarios.py with and without kubesup.
-Runs each scenario of bind_scenarios.py once, with requests to a Service and through two proxies that bind it.
+Runs each scenario of bind_scenarios.py and bind_edit_scenarios.py once, with requests to a Service and through two
+proxies that bind it.
 
     tests/node/run.sh BINARIES tests/node/compare/edits_and_binds.py [OPTION...] [SCENARIO[:WAY]...]
 """
@@ -20,11 +21,13 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import bind_edit_scenarios  # noqa: F401 (the import registers the scenarios)
 import bind_scenarios  # noqa: F401 (the import registers the scenarios)
 import project_file_scenarios  # noqa: F401 (the import registers the scenarios)
 import project_scenarios  # noqa: F401 (the import registers the scenarios)
 import scenarios  # noqa: F401 (the import registers the scenarios)
 from base_trial import prepare_node
+from bind_edit_trial import BindEditTrial
 from bind_trial import BindTrial, Route
 from node import ApiServer
 from project_bind_trial import ProjectBindTrial
@@ -94,7 +97,8 @@ def run_trial(api: ApiServer, selection: Selection, log_directory: Path, keep: b
         trial = kind(api, name, way, log_directory / name / way.value)
         title, results = f"{name}:{way.value}", {(name, way): trial.result}
     else:
-        trial = BindTrial(api, name, log_directory / name)
+        kind = BindEditTrial if name.startswith("bind-edit-") else BindTrial
+        trial = kind(api, name, log_directory / name)
         title, results = name, {(name, route): result for route, result in trial.results.items()}
     try:
         trial.run(SCENARIOS[name].steps, keep)

@@ -69,7 +69,14 @@ class Client:
 class Load:
     """Runs in the background from its creation until `stop`. A slow response does not delay the next request."""
 
-    def __init__(self, client: Client, service: str, pods: Callable[[], list[Pod]], log: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        client: Client,
+        service: str,
+        pods: Callable[[], list[Pod]],
+        log: Callable[[str], None],
+        rate: int = REQUESTS_PER_SECOND,
+    ) -> None:
         self.is_outage = False
         """Whether the scenario itself is causing errors. Requests that start meanwhile are counted separately."""
         self.responses: list[Response] = []
@@ -81,6 +88,7 @@ class Load:
         self.disrupted: set[str] = set()
         """The UIDs of the Pods that failed a request after they had served one, and before their deletion."""
         self._client, self._service, self._pods, self._log = client, service, pods, log
+        self._rate = rate
         self._latest: dict[str, Response] = {}
         self._stopping = threading.Event()
         self._executor = ThreadPoolExecutor(max_workers=256)
@@ -98,7 +106,7 @@ class Load:
 
     def _send(self) -> None:
         for count in itertools.count():
-            if self._stopping.wait(1 / REQUESTS_PER_SECOND):
+            if self._stopping.wait(1 / self._rate):
                 return
             self._executor.submit(self._request_service)
             if count % POD_INTERVAL == 0:
