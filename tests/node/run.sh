@@ -86,8 +86,8 @@ echo "# frozen volume"
 unshare --mount "$here/frozen-volume.sh" "$binaries/kubesup"
 assert_no_leaks "the frozen volume test"
 
-echo "# unmodified images, restricted"
-run_on_node "$here/unmodified.sh"
+echo "# the kustomize base with unmodified images, restricted"
+run_on_node "$here/kustomize-base.sh"
 
 echo "# the README and the guides"
 run_on_node "$here/readme.sh"

@@ -708,6 +708,8 @@ def good_edit_with_restart(trial: Trial) -> None:
     if trial.way is Way.KUBESUP:
         trial.allow_program_restarts(3)
     expect_good_edit(trial)
+    if trial.way is Way.KUBESUP:
+        trial.expect(trial.pods_that_logged("ready to exit, bye bye") == trial.pods(), "Redis shuts down gracefully")
 
 
 @scenario(KUBESUP_ONLY)

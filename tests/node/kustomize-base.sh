@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Adds kubesup to unmodified nginx, Redis and PostgreSQL images. Each image keeps its standard command and stop
-# signal, and is configured from a ConfigMap. The namespace enforces the restricted Pod Security Standard.
-# Called by tests/node/run.sh.
+# Tests the kustomize base and components in manifests/, by adding kubesup to unmodified nginx and PostgreSQL images.
+# Each image keeps its standard command and stop signal, and is configured from a ConfigMap. The namespace enforces the
+# restricted Pod Security Standard. Called by tests/node/run.sh.
 #
-# Node requirements: kubesup nginx redis postgres
+# Node requirements: kubesup nginx postgres
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 : "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}" "${NODE_KUBESUP_TAG:?}" "${POSTGRESQL:?}"
@@ -44,7 +44,7 @@ assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous co
   main_pid() { api v1/status | tr -d ' \n' | awk -F '"pid":' '{ split($2, pid, ","); print pid[1] }'; }
   # shellcheck disable=SC2329 # The condition of `await` calls it.
   revision() { api metrics | grep "^kubesup_revision_info.*state=\"$1\"" | grep -o 'revision="[^"]*"'; }
-  # An exit during the stability window would also roll back the preceding valid edit.
+  # An exit during the stability window would also fail the current revision.
   await "the latest revision of $1 is stable" 60 'stable=$(revision stable) && [ "$stable" = "$(revision latest)" ]'
   before=$(restarts)
   old_pid=$(main_pid)
@@ -57,7 +57,7 @@ assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous co
 }
 
 # nginx uses tests/packaging/overlay, with leader election enabled. Every Pod must validate each edit, so the rollout is
-# parallel. tests/node/edits.sh tests canary rollouts.
+# parallel.
 dir=$NODE_WORK/nginx
 mkdir -p "$dir"
 overlay "$dir" "$(realpath --relative-to="$(realpath "$dir")" "$(realpath "$root")/tests/packaging/overlay")" "patches:
@@ -72,14 +72,11 @@ page() { curl -sS --max-time 5 "http://$address:8080/"; }
 await "nginx lists its three peers" 10 '[ "$(page | grep -o "10\.244\.0\.[0-9]*" | sort -u | wc -l)" = 3 ]'
 pass "unmodified nginx serves a page from a ConfigMap template in a restricted Pod"
 before=$(restarts)
-k patch configmap shop-config --type=merge -p '{"data": {"worker_connections": "77"}}' >/dev/null
-await "nginx is reconfigured" 10 'k exec shop-web-0 -c main -- /bin/cat /kubesup/svc/shop/config/nginx.conf | grep -q "worker_connections 77"'
-[ "$(restarts)" = "$before" ] || fail "the edit restarted a container: $(restarts)"
-pass "the reconfigure hook reloads nginx after an edit, without a restart"
 assert_rejected shop-web-0 shop-config worker_connections many 'page | grep -q shop'
 k patch configmap shop-config --type=merge -p '{"data": {"worker_connections": "78"}}' >/dev/null
 await "the valid edit is rendered" 20 'k exec shop-web-0 -c main -- /bin/cat /kubesup/svc/shop/config/nginx.conf | grep -q "worker_connections 78"'
-pass "nginx never loads an invalid configuration, even after it is killed"
+[ "$(restarts)" = "$before" ] || fail "an edit restarted a container: $(restarts)"
+pass "nginx never loads an invalid configuration, even after it is killed, and then gets a valid edit"
 holder() { k get lease kubesup.shop-peers.default -o 'jsonpath={.spec.holderIdentity}'; } # <pod>/<container>/<uid>/<nonce>
 # Stop a follower. A demotion can stop the leader's program before the kubelet's signal arrives.
 await "a leader is elected" 20 '[ -n "$(holder)" ]'
@@ -142,35 +139,6 @@ WORKLOAD
   k apply -k "$dir" >/dev/null
   await_ready "$1-it" 1
 }
-
-mkdir -p "$NODE_WORK/redis"
-cat >"$NODE_WORK/redis/redis.conf" <<'CONF'
-dir /tmp
-save ""
-protected-mode no
-maxmemory {{default "16mb" cfg.maxmemory}}
-CONF
-printf '#!/bin/sh\nexec redis-cli config set maxmemory {{default "16mb" cfg.maxmemory}}\n' >"$NODE_WORK/redis/reconfigure"
-# Redis cannot validate a file without starting. The check hook starts an isolated instance, which runs until the timeout
-# if the file is valid.
-cat >"$NODE_WORK/redis/check" <<'CHECK'
-#!/bin/sh
-timeout 1 redis-server {{pkg.svc_config_path}}/redis.conf --port 0 --unixsocket /tmp/check.sock --daemonize no --dir /tmp --save '' --appendonly no --replicaof no one
-[ $? != 1 ]
-CHECK
-# shellcheck disable=SC2329 # The conditions of `await` call it.
-setting() { k exec redis-it-0 -c main -- redis-cli config get maxmemory | tail -n 1; }
-deploy redis '[redis-server, /kubesup/svc/redis/config/redis.conf]' redis.conf "check, reconfigure"
-await "Redis uses the template's default maxmemory" 10 '[ "$(setting)" = 16777216 ]'
-k patch configmap redis-config --type=merge -p '{"data": {"maxmemory": "8mb"}}' >/dev/null
-await "redis is reconfigured" 10 '[ "$(setting)" = 8388608 ]'
-[ "$(restarts | awk '{ print $2 }')" = 0 ] || fail "redis was restarted"
-assert_rejected redis-it-0 redis-config maxmemory lots '[ "$(setting)" = 8388608 ]'
-stop redis-it-0
-grep -q "Redis is now ready to exit, bye bye" "$NODE_WORK/redis-it-0.log" || fail "Redis did not shut down gracefully: $(tail -n 20 "$NODE_WORK/redis-it-0.log")"
-pass "unmodified Redis starts, reloads, survives an invalid edit and stops gracefully in a restricted Pod"
-k delete -k "$NODE_WORK/redis" --wait >/dev/null
-await "the redis Pods are deleted" 60 'remaining=$(k get pods -o name) && [ -z "$remaining" ]'
 
 # An init hook creates the PostgreSQL database, which is usually the job of an entrypoint script.
 programs=/usr/lib/postgresql/$POSTGRESQL/bin
