@@ -53,7 +53,7 @@ demo-cluster: ## Run three supervisors with a real API server, until Ctrl-C
 	@$(require) utilities
 	@$(install) $(control_plane)
 	cargo build --locked --bin kubesup
-	@KUBESUP=target/debug/kubesup exec tests/compare/demo.py
+	@KUBESUP=target/debug/kubesup exec examples/demo-cluster/run.py
 
 image: ## Build the kubesup and demo images in target/image, without Docker
 	@# A missing shell for the demo must not fail the command after the build.
@@ -100,10 +100,10 @@ test-node-short: node-programs ## Run the README, the guides, two official image
 compare-short: ## Run four scenarios of make compare
 	@$(require)
 	cargo build --locked --bin kubesup
-	KUBESUP=target/debug/kubesup tests/compare/compare.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
+	KUBESUP=target/debug/kubesup tests/compare/simulated_rollouts.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
 
 compare-node-short: node-programs ## Run a subset of make compare-node
-	$(node) tests/node/compare/compare.py --short
+	$(node) tests/node/compare/edits_and_binds.py --short
 
 compare-failover-short: node-programs ## Run four scenarios of make compare-failover
 	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
@@ -150,7 +150,7 @@ simulate: ## Run the cluster simulation with new seeds [SEEDS=17] [SEEDS=0..5000
 	TEST_SIMULATION_SEEDS=$(SEEDS) cargo test --locked --profile baseline --package kubesup-service --test simulation -- \
 	  --ignored --nocapture random::soak
 
-attack: tests := cargo test --locked --workspace --test capabilities -- --include-ignored attack::
+attack: tests := cargo test --locked --workspace --test black_box -- --include-ignored attack::
 attack: build-optimized ## Send floods and hostile input over loopback, for a minute each
 	@$(require)
 	@$(install) $(control_plane)
@@ -167,10 +167,10 @@ audit: ## Check the dependencies for security advisories
 
 compare: build ## Compare canary rollouts with rolling updates [SCENARIOS=good-edit] [JOBS=8]
 	@$(require)
-	KUBESUP=$(binaries)/kubesup tests/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
+	KUBESUP=$(binaries)/kubesup tests/compare/simulated_rollouts.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
 
 compare-node: node-programs ## Compare kubesup with plain Kubernetes on a node [SCENARIOS=typo] [JOBS=10] [KEEP=yes]
-	$(node) tests/node/compare/compare.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
+	$(node) tests/node/compare/edits_and_binds.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
 compare-failover: node-programs ## Compare the Redis example with Sentinel on three nodes [SCENARIOS=hang] [JOBS=6]
 	$(node) tests/node/compare/failover.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
