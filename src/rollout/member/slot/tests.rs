@@ -194,9 +194,16 @@ fn exemptions_depend_on_need() {
         ("unavailable, without access", |c| _ = c.is_unavailable().lacks_access(), [None, None, Some(Down)]),
         ("unavailable for a restart", |c| _ = c.is_unavailable().wants_restart(), [None; 3]),
         ("unavailable with a slot", |c| _ = c.is_unavailable().holds(Reload, Purpose::Change), [None; 3]),
+        ("unavailable while it frees its slot",
+            |c| c.is_unavailable().holds(Reload, Purpose::Change).facts.has_released = true,
+            [None; 3]),
         ("failing with a slot", |c| _ = c.fails().holds(Reload, Purpose::Change), [None, None, Some(Down)]),
         ("working, without a group", |c| c.facts.is_group_missing = true, [None; 3]),
         ("failing, without a group", |c| c.fails().facts.is_group_missing = true, [Some(Down); 3]),
+        ("unavailable, without a group", |c| c.is_unavailable().facts.is_group_missing = true, [None, None, Some(Down)]),
+        ("no endpoint, without a group",
+            |c| _ = c.is_unavailable().with(|it| (it.is_listed, it.is_group_missing, it.history) = (false, true, ContainerHistory::Healthy)),
+            [None, Some(Unlisted), Some(Down)]),
         ("never available, without a group",
             |c| _ = c.is_unavailable().with(|it| (it.is_group_missing, it.history) = (true, ContainerHistory::Healthy)),
             [Some(Down); 3]),
@@ -218,6 +225,7 @@ fn revision_takes_slot_within_budget() {
         ("restart, peer down", |c| c.has_turn().peer_is_down().facts.needs_restart = Some(edit()), none),
         ("restart, both down", |c| c.has_turn().peer_is_down().fails().facts.needs_restart = Some(edit()), take(Restart)),
         ("during a restart", |c| _ = c.has_turn().holds(Restart, Purpose::Change), take(Restart)),
+        ("after a restart", |c| c.has_turn().holds(Restart, Purpose::Change).facts.has_released = true, take(Reload)),
         ("retry, budget exhausted",
             |c| c.peer_holds(Restart).turn = Some(Turn::Retry { revision: edit(), is_canary: true }),
             take(Restart)),
@@ -280,6 +288,7 @@ fn recovery_takes_slot_beyond_budget() {
         ("restart", |c| _ = returns(c, ReturnRestart::Immediately).wants_restart(), take(Restart)),
         ("restart after bad health", |c| _ = returns(c, ReturnRestart::WithSlot).wants_restart(), take(Reload)),
         ("timeout", |c| _ = returns(c, ReturnRestart::Immediately).at(300), SlotDecision::None),
+        ("restart after the timeout", |c| _ = returns(c, ReturnRestart::Immediately).wants_restart().at(300), SlotDecision::None),
         ("suspect", |c| c.peer_holds(Restart).facts.is_suspect = true, take(Reload)),
     ]);
 }
@@ -301,6 +310,10 @@ fn working_member_keeps_slot_until_ready() {
         ("after minReadySeconds", |c| holds(c, Restart).at(20).facts.min_ready = Duration::from_secs(20), Frees(Free::Ready)),
         ("restarting", |c| _ = holds(c, Restart).wants_restart().peer_is_down(), Keeps(Restart, Keep::Restarting)),
         ("another restart after the release", |c| holds(c, Restart).wants_restart().facts.has_released = true, Frees(Free::Ready)),
+        ("another restart after the release, not ready",
+            |c| holds(c, Restart).is_pending().wants_restart().facts.has_released = true,
+            Keeps(Restart, Keep::NotReady)),
+        ("an earlier start has failed", |c| holds(c, Restart).is_pending().facts.has_failed_start = true, Keeps(Restart, Keep::NotReady)),
         ("suspect", |c| holds(c, Reload).facts.is_suspect = true, Keeps(Reload, Keep::Recovering)),
         ("returning",
             |c| holds(c, Restart).is_pending().facts.returning = Some(ReturnRestart::Immediately),
@@ -312,6 +325,7 @@ fn working_member_keeps_slot_until_ready() {
             |c| _ = holds(c, Reload).is_pending().wants_restart().peer_is_down().at(3),
             Frees(Free::RestartUnaffordable)),
         ("rejected", |c| holds(c, Reload).is_pending().facts.error = Some(Cause::Rejected), Frees(Free::Rejected)),
+        ("refused", |c| holds(c, Reload).is_pending().facts.error = Some(Cause::Reload), Keeps(Reload, Keep::NotReady)),
         ("rejected during a restart",
             |c| holds(c, Restart).is_pending().facts.error = Some(Cause::Rejected),
             Keeps(Restart, Keep::NotReady)),
@@ -328,8 +342,15 @@ fn secret_keeps_slot_until_result() {
     assert_table(Case::decide, &[
         ("admitted", |c| loads(c).facts.secrets = Waiting, Keeps(Reload, Keep::LoadingSecrets)),
         ("loading", |c| _ = loads(c), Keeps(Reload, Keep::LoadingSecrets)),
+        ("loading after a restart", |c| loads(c).facts.slot = Some(Restart), Keeps(Reload, Keep::LoadingSecrets)),
+        ("loading after a repair", |c| loads(c).purpose = Purpose::Repair, Keeps(Reload, Keep::LoadingSecrets)),
+        ("waiting below the floor", |c| _ = loads(c).with(|it| (it.secrets, it.floor) = (Waiting, SecretFloor::Missed)), Frees(Free::Ready)),
         ("loaded", |c| loads(c).facts.secrets = Settled, Frees(Free::Ready)),
         ("broken", |c| _ = loads(c).fails(), Frees(Free::BrokenBySecret)),
+        ("failing without a floor", |c| loads(c).fails().facts.floor = SecretFloor::None, Keeps(Reload, Keep::LoadingSecrets)),
+        ("broken, and starting again",
+            |c| _ = loads(c).is_unavailable().with(|it| (it.is_row_broken, it.health) = (true, Starting)),
+            Frees(Free::BrokenBySecret)),
         ("broken, edit not on disk", |c| loads(c).fails().facts.is_written = false, Keeps(Reload, Keep::LoadingSecrets)),
         ("broken, restart waits",
             |c| _ = loads(c).fails().wants_restart().peer_holds(Restart).at(2),
@@ -351,6 +372,7 @@ fn down_member_keeps_slot_for_one_window() {
         ("loading a Secret", |c| repairs(c, Reload).at(30).facts.secrets = Loading, Frees(Free::NotRepaired)),
         ("error", |c| _ = repairs(c, Reload).fails(), Frees(Free::NotRepaired)),
         ("error, with a restart", |c| _ = repairs(c, Restart).fails(), Keeps(Restart, Keep::NotReady)),
+        ("error in a new container", |c| repairs(c, Restart).fails().facts.history = ContainerHistory::New, Frees(Free::NotRepaired)),
         ("new container",
             |c| _ = repairs(c, Restart).with(|it| (it.history, it.health) = (ContainerHistory::New, Starting)),
             Keeps(Restart, Keep::NotReady)),
@@ -415,5 +437,36 @@ fn need_is_overdue_without_usable_state() {
         ("restart", |c| _ = c.lacks_access().wants_restart().at(360), [false, true, true]),
         ("Secret", |c| c.lacks_access().at(360).facts.secrets = Waiting, [false, true, true]),
         ("usable state", |c| _ = c.wants_restart().at(360), [false; 3]),
+        ("Secret of a rolling update",
+            |c| _ = c.lacks_access().at(360).with(|it| (it.secrets, it.update_holds_secrets) = (Waiting, true)),
+            [false; 3]),
     ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn overdue_exemption_ends_with_last_need() {
+    let stays_overdue = |case: &Case| {
+        let mut disruption = Case::working().wants_restart().disruption();
+        disruption.is_overdue = true;
+        disruption.track(&case.facts, Duration::from_secs(case.now));
+        disruption.permits(Need::Restart, &case.facts)
+    };
+    assert_table(stays_overdue, &[
+        ("the restart continues", |c| _ = c.wants_restart(), true),
+        ("a Secret is loading", |c| c.facts.secrets = Loading, true),
+        ("no need remains", |_| {}, false),
+    ]);
+}
+
+#[test]
+fn restart_timeout_begins_with_earliest_need() {
+    let mut case = Case::working();
+    case.peer_is_down().facts.secrets = Waiting;
+    let mut disruption = case.disruption();
+    disruption.track(&case.wants_restart().facts, Duration::from_secs(100));
+    assert_eq!(
+        disruption.decide(&case.facts, &case.room, None, SETTINGS.timeout),
+        SlotDecision::Take(Restart, Take::Restart)
+    );
 }

@@ -57,6 +57,8 @@ fn new_template_starts_with_edit_unless_failed() {
         "an exit after the update": updated_pod().edit(B).start().update_ends().wait(DELAY).fails(Exit) => B;
         "an exit with a later edit": updated_pod().edit(B).start().update_ends().wait(DELAY).edit(C).fails(Exit) => A;
         "an edit during the update": updated_pod().edit(B).start().edit(C).update_ends().wait(DELAY).fails(Exit) => C;
+        "an exit during the next update": updated_pod().group(|it| it.released_revision = Some(A.id())).edit(B).start().fails(Exit) => B;
+        "an edit after a promoted release": updated_pod().edit(B).stage(Stage::Promoted).start().update_ends().wait(DELAY).edit(C).fails(Exit) => A;
         "the edit has failed": updated_pod().edit(B).fails_on(PEER, Exit).start() => A;
     }
 }

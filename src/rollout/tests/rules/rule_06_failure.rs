@@ -126,7 +126,8 @@ fn unhealthy_follower_needs_slot_to_restart() {
 #[test]
 fn follower_keeps_return_despite_unavailable_peer() {
     let returns = |pod: Fixture| {
-        let failed = pod.works().unready(PEER).fails_on(PEER, Exit);
+        // The leader takes its slot after the other members.
+        let failed = pod.works().unready(PEER).fails_on(PEER, Exit).wait(WINDOW);
         let is_rollback = failed.attempt().rollback.is_some();
         if is_rollback { failed.writes() } else { failed }.wants_restart()
     };
@@ -134,5 +135,17 @@ fn follower_keeps_return_despite_unavailable_peer() {
         "a follower": returns(follower().follows()) => After(TIMEOUT);
         "the leader, which works with the edit": returns(follower().leads()) => Never;
         "no election": returns(follower()) => Never;
+    }
+    let withdraws = |pod: Fixture| {
+        pod.local(|it| it.wants_restart = false)
+            .works()
+            .wait(WINDOW)
+    };
+    table! { |pod| pod.revision();
+        "a follower": returns(follower().follows()) => A;
+        "the leader": withdraws(returns(follower().leads())) => B;
+        "the leader then steps down": withdraws(returns(follower().leads())).follows().wait(WINDOW) => A;
+        "the stored copy, which is not written immediately": returns(new_pod().proven(B).start().follows()) => B;
+        "a revert without a failure": withdraws(follower().follows().works().unready(PEER).edit(A).wants_restart()) => B;
     }
 }

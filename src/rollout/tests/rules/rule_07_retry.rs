@@ -59,9 +59,11 @@ fn replacing_harmful_secret_lifts_any_failure() {
             .row(PEER, |it| it.outcome = Outcome::Broken)
             .group(|it| it.secret_floor = Some(3))
     };
+    let next_secrets = working().new_secret().own_row().unwrap().secrets;
     table! { lifts_failure;
         "a harmful Secret is replaced": broken().new_secret() => Immediately;
         "a harmful Secret stays": broken() => Never;
+        "the failed Pod has already reported that Secret": broken().row(PEER, |it| it.secrets = next_secrets).new_secret() => Never;
         "a harmless Secret is replaced": failed().new_secret() => Never;
     }
 }

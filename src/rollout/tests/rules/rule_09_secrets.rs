@@ -119,5 +119,6 @@ fn renewal_outlasts_stalled_update() {
         "a later watched file": changes_file(stalled(120)) => After(TIMEOUT);
         "another release follows the Secret": stalled(10).new_secret().update_begins("third") => Never;
         "each renewal waits": stalled(10).new_secret().wait(TIMEOUT).secret_is(Settled).new_secret() => After(TIMEOUT);
+        "a change while the renewal loads": stalled(10).new_secret().wait(TIMEOUT).secret_is(Loading).new_secret() => Immediately;
     }
 }
