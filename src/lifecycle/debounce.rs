@@ -27,7 +27,12 @@ impl Debouncer {
     /// Returns when the render is due, or `None` if no change is pending.
     pub fn due(&self, period: Duration) -> Option<Duration> {
         self.pending
-            .map(|pending| (pending.last + period).min(pending.first + period * MAX_PERIODS))
+            .map(|pending| (pending.last + period).min(pending.first + Self::max_delay(period)))
+    }
+
+    /// Returns the longest time that a change can be pending.
+    pub fn max_delay(period: Duration) -> Duration {
+        period * MAX_PERIODS
     }
 
     /// Returns whether a change is pending.

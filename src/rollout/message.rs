@@ -104,6 +104,8 @@ pub struct Local {
     pub secret_names: Arc<[String]>,
     /// The latest Secrets, after the debounce period.
     pub secrets_id: SecretsId,
+    /// The longest time by which the debounce period can delay a change.
+    pub max_debounce: Duration,
     /// The result with those Secrets, the watched files and the cluster state.
     pub load: Load,
     /// The reason for [`Load::Rejected`]. It is stored in a ConfigMap, so it must not contain private text.

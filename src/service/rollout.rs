@@ -8,6 +8,7 @@ mod status;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_lifecycle::debounce::Debouncer;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
     self as protocol, AttemptProgress, Cause, ConfigMapRevisionId, ErrorKind, Grant, Handover,
@@ -362,6 +363,7 @@ impl Rollout {
             warnings: warnings.unwrap_or_default(),
             secret_names: Arc::clone(&latest.secret_names),
             secrets_id: latest.secrets,
+            max_debounce: Debouncer::max_delay(configuration.settings().debounce),
             load,
             rejection,
             rejects_bind: !configuration.rejected_binds().is_empty(),

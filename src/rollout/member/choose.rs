@@ -151,7 +151,7 @@ impl Member {
             && !self.has_copy_of(revision)
             && matches!(self.client.stored(), Some(Ok(stored)) if *stored == config_maps);
         // A rollback writes its files immediately, which can force a restart even if the member then withdraws them.
-        let must_stay = self.is_follower_rollback(revision);
+        let must_stay = self.could_lead_with_failed_edit() && self.is_return(revision);
         let may_withdraw = choice == Choice::Try
             && !must_stay
             && self.group().is_some_and(|it| !self.can_spare(it));
@@ -206,23 +206,22 @@ impl Member {
         is_stored.then_some(Event::StoredCopy(revision))
     }
 
-    /// Returns whether a change to the revision takes a follower from a failed edit to its own copy.
+    /// Returns whether the group elects a leader, and this member is not the leader and has a failed edit on disk.
     ///
-    /// A follower can work with an edit that harms only the leader, so it never withdraws this change. With the files on
-    /// disk, a promotion cannot use the edit, and the restart waits for other members only until `rollout-timeout`.
-    pub(super) fn is_follower_rollback(&self, revision: ConfigMapRevisionId) -> bool {
+    /// The program can work with an edit that harms only the leader, and would fail at its promotion. The member
+    /// therefore never withdraws its return, and its restart waits for other members only until `rollout-timeout`.
+    pub(super) fn could_lead_with_failed_edit(&self) -> bool {
         self.local.promotion.is_some()
             && !self.local.leader
-            && self.own_copy().is_some_and(|own| own.id() == revision)
-            && self.attempted().is_some_and(|it| self.has_failed(it))
+            && self.written().is_some_and(|it| self.has_failed(it))
     }
 
     /// Decides when the program may restart after the attempted revision has failed on this member.
     fn return_restart(&self, now: Duration) -> ReturnRestart {
-        let is_follower = matches!(self.state, MemberState::Trying { .. })
+        let follows_canary = matches!(self.state, MemberState::Trying { .. })
             && self.group().is_some_and(|group| !self.is_canary(group));
         let is_only_unhealthy = matches!(self.symptom(now), None | Some((Cause::Health, _)));
-        if is_follower && is_only_unhealthy {
+        if follows_canary && is_only_unhealthy {
             ReturnRestart::WithSlot
         } else {
             ReturnRestart::Immediately

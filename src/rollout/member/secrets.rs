@@ -84,9 +84,10 @@ impl Member {
         } else {
             return;
         };
+        // The service debounces the Secrets, but not the workload.
         if let Some(replacement) = &mut self.replacement
             && replacement.renewal == Renewal::None
-            && replacement.since + window <= now
+            && replacement.since + window + next.max_debounce <= now
         {
             replacement.renewal = Renewal::Waiting { since: now };
         }

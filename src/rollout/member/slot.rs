@@ -12,10 +12,21 @@
 //!
 //! The slot itself is a field of the member's row, and counts only once the member has observed it there. The row is
 //! authoritative, because the other members remove a slot whose row has not changed for `rollout-timeout` and one
-//! stability window, plus the time that a stopping program may take. They also remove the row of a deleted Pod.
+//! stability window, plus the time that a stopping program may take, even if its holder is still running. That limits
+//! every decision to keep a slot. They also remove the row of a deleted Pod.
 //! [`Disruption`] records only what the row lacks: why the slot is held, and since when.
 //!
-//! Every function here is pure. Its inputs are the time and the values in [`facts`].
+//! Every function here is pure. Its inputs are the time and the values in [`facts`]. The rules use these terms:
+//!
+//! | Term | Meaning |
+//! |---|---|
+//! | down | The program is not healthy, or the Pod is not available. |
+//! | window, timeout | `stability-window` and `rollout-timeout`. Their defaults are 30 seconds and 5 minutes. |
+//! | `room.has_slot()` | Fewer other members hold a slot than the budget, `rollout-max-unavailable`, allows. |
+//! | `room.can_spare()` | At most the budget is unavailable if this member restarts, or this member is down anyway. |
+//! | suspect | The program shows a sign of an error that would fail the edit, but that is not conclusive yet. |
+//! | released | The member has sent a write that frees its slot, so it must not use the slot that it still observes. |
+//! | floor | The number of Pods that worked when a member began to load a Secret. Below it, working members wait. |
 
 pub(super) mod facts;
 #[cfg(test)]
@@ -269,7 +280,9 @@ impl Disruption {
         }
         // After the timeout, the members restart one at a time, even if too few are available.
         // An edit that is not on disk yet can wait indefinitely.
-        let can_wait = !facts.is_written && facts.secrets == SecretProgress::Settled;
+        let can_wait = !facts.is_written
+            && facts.secrets == SecretProgress::Settled
+            && !facts.could_lead_with_failed_edit;
         !can_wait && is_due(self.wait_ends_at(facts), now) && room.other_slots == 0
     }
 
@@ -356,7 +369,7 @@ fn slot_for_revision(turn: Turn, facts: &Facts, room: &Room) -> Option<Slot> {
         return None;
     }
     // A restart that has begun continues, so the other members must still count it.
-    if facts.usable_slot() == Some(Slot::Restart) || facts.needs_restart == Some(revision) {
+    if facts.usable_slot() == Some(Slot::Restart) || facts.needs_restart_slot(revision) {
         return room.can_spare(facts).then_some(Slot::Restart);
     }
     Some(Slot::Reload)
@@ -388,7 +401,7 @@ impl Disruption {
         let has_slot = match (need, facts.usable_slot()) {
             (_, None) => false,
             (Need::Revision(revision), Some(slot)) => {
-                let is_sufficient = slot == Slot::Restart || facts.needs_restart != Some(revision);
+                let is_sufficient = slot == Slot::Restart || !facts.needs_restart_slot(revision);
                 facts.row_revision == Some(revision) && is_sufficient
             }
             (Need::Restart, Some(slot)) => slot == Slot::Restart,

@@ -36,6 +36,8 @@ pub struct Facts {
     pub secrets: SecretProgress,
     /// A revision that the member has withdrawn, because the group could not afford its restart.
     pub needs_restart: Option<ConfigMapRevisionId>,
+    /// Whether the group elects a leader, and this member is not the leader and has a failed edit on disk.
+    pub could_lead_with_failed_edit: bool,
 
     // The attempted revision.
     /// When the attempt began.
@@ -101,6 +103,11 @@ impl Facts {
         self.is_listed && self.history < ContainerHistory::Available
     }
 
+    /// Returns whether the member must get a restart slot before it tries the revision again.
+    pub fn needs_restart_slot(&self, revision: ConfigMapRevisionId) -> bool {
+        self.needs_restart == Some(revision) && !self.could_lead_with_failed_edit
+    }
+
     /// Returns the slot, unless the member has begun to free it.
     pub fn usable_slot(&self) -> Option<Slot> {
         if self.has_released { None } else { self.slot }
@@ -156,9 +163,8 @@ impl Member {
             update_holds_secrets: self.update_holds_secrets(),
             wants_restart: self.local.wants_restart,
             secrets: self.local.secrets,
-            needs_restart: self
-                .needs_restart
-                .filter(|it| !self.is_follower_rollback(*it)),
+            needs_restart: self.needs_restart,
+            could_lead_with_failed_edit: self.could_lead_with_failed_edit(),
             attempt_since: self.state.attempt().map(|attempt| attempt.since),
             is_written: self.written() == self.attempted(),
             ready_since: self.ready_since(),

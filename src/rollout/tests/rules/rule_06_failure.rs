@@ -121,8 +121,7 @@ fn unhealthy_follower_needs_slot_to_restart() {
     }
 }
 
-/// In a group that elects a leader, a follower writes the files of its return even if the group cannot afford their
-/// restart.
+/// In a group that elects a leader, a follower waits at most `rollout-timeout` to restart for its return.
 #[test]
 fn follower_keeps_return_despite_unavailable_peer() {
     let returns = |pod: Fixture| {
@@ -135,6 +134,7 @@ fn follower_keeps_return_despite_unavailable_peer() {
         "a follower": returns(follower().follows()) => After(TIMEOUT);
         "the leader, which works with the edit": returns(follower().leads()) => Never;
         "no election": returns(follower()) => Never;
+        "the stored copy, which is not written immediately": returns(new_pod().proven(B).start().follows()) => After(TIMEOUT);
     }
     let withdraws = |pod: Fixture| {
         pod.local(|it| it.wants_restart = false)
@@ -145,7 +145,6 @@ fn follower_keeps_return_despite_unavailable_peer() {
         "a follower": returns(follower().follows()) => A;
         "the leader": withdraws(returns(follower().leads())) => B;
         "the leader then steps down": withdraws(returns(follower().leads())).follows().wait(WINDOW) => A;
-        "the stored copy, which is not written immediately": returns(new_pod().proven(B).start().follows()) => B;
         "a revert without a failure": withdraws(follower().follows().works().unready(PEER).edit(A).wants_restart()) => B;
     }
 }

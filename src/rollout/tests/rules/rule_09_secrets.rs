@@ -114,6 +114,7 @@ fn renewal_outlasts_stalled_update() {
     table! { admits;
         "a Secret of the release": stalled(9).new_secret() => Never;
         "a later Secret": stalled(10).new_secret() => After(TIMEOUT);
+        "a debounced Secret of the release": stalled(29).local(|it| it.max_debounce = secs(20)).new_secret() => Never;
         "a second renewal does not restart the wait": stalled(10).new_secret().wait(TIMEOUT / 2).new_secret() => After(TIMEOUT / 2);
         "a watched file of the release": changes_file(stalled(119)) => Never;
         "a later watched file": changes_file(stalled(120)) => After(TIMEOUT);
