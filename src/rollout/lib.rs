@@ -45,7 +45,7 @@
 //!    unless it rejects the edit or a healthy program exits with it. A rejected bind also fails the edit, but then
 //!    every member returns with a slot. If bad health is the only symptom, a member other than the canary needs a slot
 //!    to restart for its return, unless it is still down one window after another member has recovered. In a group
-//!    that elects a leader, a follower waits at most `rollout-timeout` to restart for its return.
+//!    that elects a leader, the return of a follower waits for available members only for `rollout-timeout`.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or
 //!    refused also gets another canary after a Secret changes. So does any edit if the previous Secret has broken a

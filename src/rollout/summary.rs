@@ -290,7 +290,7 @@ pub enum Problem {
     Workload(RolloutError),
     /// A Secret waits, because this Pod has an old template.
     #[error(
-        "a change to a Secret or a watched file waits, because the rolling update replaces this Pod; finish or undo the update, or run kubesup rollout promote"
+        "a change to a Secret or a watched file waits, because the rolling update replaces this Pod; if the change is not a part of that release, it proceeds after rollout-timeout; otherwise, finish or undo the update, or run kubesup rollout promote"
     )]
     SecretHeld,
     /// The caller cannot read a Secret.

@@ -9,11 +9,12 @@ use super::Member;
 use super::timer::is_due;
 use crate::{Group, Local, SecretProgress, TemplateId, Update};
 
-/// How long after the beginning of a rolling update a changed Secret can still belong to its release.
+/// How long before or after the beginning of a rolling update a changed Secret belongs to its release.
 /// The two watches can deliver the objects of one release in either order.
 const SECRET_RELEASE_WINDOW: Duration = Duration::from_secs(10);
 
-/// Replaces [`SECRET_RELEASE_WINDOW`] for a watched file. The kubelet usually updates a volume within 90 seconds.
+/// How long after that beginning a watched file belongs to the release. The kubelet usually updates a volume within 90
+/// seconds.
 const VOLUME_RELEASE_WINDOW: Duration = Duration::from_secs(120);
 
 /// A rolling update that is about to replace this Pod.
@@ -24,19 +25,18 @@ pub struct Replacement {
     /// The template of the new Pods.
     template: TemplateId,
     since: Duration,
-    renewal: Renewal,
+    /// `Some` if the last change to the Secrets belongs to no release, and has not been loaded yet.
+    renewal: Option<Renewal>,
 }
 
-/// A change to the Secrets that arrived too late to belong to the release, such as a renewed certificate.
+/// A change to the Secrets that belongs to no release, such as a renewed certificate. If the update stalls, the Pod must
+/// load it before the previous certificate expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Renewal {
-    None,
-    /// The update may still replace the Pod, or another release may follow the change.
-    Waiting {
-        since: Duration,
-    },
-    /// The update has stalled, so the Pod loads the change before the previous certificate expires.
-    Due,
+struct Renewal {
+    first_change: Duration,
+    last_change: Duration,
+    /// Whether the wait for the update is over.
+    is_due: bool,
 }
 
 impl Member {
@@ -47,8 +47,10 @@ impl Member {
 
     /// Returns whether a rolling update keeps this Pod from taking or using a slot for its Secrets.
     pub(super) fn update_holds_secrets(&self) -> bool {
-        self.replacement
-            .is_some_and(|it| it.renewal != Renewal::Due)
+        let Some(replacement) = self.replacement else {
+            return false;
+        };
+        !replacement.renewal.is_some_and(|it| it.is_due)
     }
 
     /// Follows the rolling update that replaces this Pod.
@@ -57,25 +59,26 @@ impl Member {
             self.replacement = None;
             return;
         };
-        if self.replacement.map(|it| it.template) != Some(workload.template) {
-            self.replacement = Some(Replacement {
-                template: workload.template,
-                since: now,
-                renewal: Renewal::None,
-            });
+        let mut next = self.replacement.unwrap_or(Replacement {
+            template: workload.template,
+            since: now,
+            renewal: None,
+        });
+        if next.template != workload.template {
+            (next.template, next.since) = (workload.template, now);
+            // The last change may turn out to be a part of this release.
+            next.renewal
+                .take_if(|it| now < it.last_change + SECRET_RELEASE_WINDOW);
         }
-        let has_waited = is_due(self.renewal_due_at(), now);
-        if let Some(Replacement { renewal, .. }) = &mut self.replacement
-            && (has_waited || *renewal == Renewal::Due)
-        {
-            *renewal = match self.local.secrets {
-                SecretProgress::Settled => Renewal::None,
-                SecretProgress::Waiting | SecretProgress::Loading => Renewal::Due,
-            };
+        if let Some(renewal) = &mut next.renewal {
+            renewal.is_due = is_due(self.renewal_due_at(), now);
         }
+        let is_loaded = self.local.secrets == SecretProgress::Settled;
+        next.renewal.take_if(|it| it.is_due && is_loaded);
+        self.replacement = Some(next);
     }
 
-    /// Records a [`Renewal`]. `next` is about to replace the last report.
+    /// Records whether a change to the Secrets is a [`Renewal`]. `next` is about to replace the last report.
     pub(super) fn track_renewal(&mut self, next: &Local, now: Duration) {
         let window = if next.secrets_id != self.local.secrets_id {
             SECRET_RELEASE_WINDOW
@@ -84,21 +87,25 @@ impl Member {
         } else {
             return;
         };
+        let Some(replacement) = &mut self.replacement else {
+            return;
+        };
         // The service debounces the Secrets, but not the workload.
-        if let Some(replacement) = &mut self.replacement
-            && replacement.renewal == Renewal::None
-            && replacement.since + window + next.max_debounce <= now
-        {
-            replacement.renewal = Renewal::Waiting { since: now };
-        }
+        let is_renewal = replacement.since + window + next.max_debounce <= now;
+        replacement.renewal = is_renewal.then_some(Renewal {
+            first_change: replacement.renewal.map_or(now, |it| it.first_change),
+            last_change: now,
+            is_due: false,
+        });
     }
 
-    /// Returns when a renewal stops waiting for the rolling update.
+    /// Returns when a renewal has waited for `rollout-timeout`, and no release can follow its last change any more.
     pub(super) fn renewal_due_at(&self) -> Option<Duration> {
-        match self.replacement?.renewal {
-            Renewal::Waiting { since } => since.checked_add(self.config.settings.timeout),
-            Renewal::None | Renewal::Due => None,
-        }
+        let renewal = self.replacement?.renewal?;
+        let timeout = renewal
+            .first_change
+            .checked_add(self.config.settings.timeout)?;
+        Some(timeout.max(renewal.last_change + SECRET_RELEASE_WINDOW))
     }
 
     /// Returns whether fewer Pods work than before a member loaded a Secret.

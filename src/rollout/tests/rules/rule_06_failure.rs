@@ -121,7 +121,7 @@ fn unhealthy_follower_needs_slot_to_restart() {
     }
 }
 
-/// In a group that elects a leader, a follower waits at most `rollout-timeout` to restart for its return.
+/// In a group that elects a leader, the return of a follower waits for available members only for `rollout-timeout`.
 #[test]
 fn follower_keeps_return_despite_unavailable_peer() {
     let returns = |pod: Fixture| {
