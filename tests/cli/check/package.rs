@@ -89,10 +89,8 @@ fn examples_print_no_undefined_values() {
         let example = example.expect("an example");
         let path = example.path().display().to_string();
         let outcome = match example.file_name().to_str().expect("a name") {
-            // The chart has no templates that kubesup renders.
-            "chart" => continue,
-            // This directory has only a script that runs `demo`.
-            "demo-cluster" => continue,
+            // The chart has no templates that kubesup renders, and the demo cluster is only a script that runs `demo`.
+            "chart" | "demo-cluster" => continue,
             "haproxy" => {
                 let secret = "{apiVersion: v1, kind: Secret, metadata: {name: haproxy-tls}, stringData: {tls.crt: a, tls.key: b}}";
                 command_with_stdin(&["check", "-f", &path, "-f", "-"], &[], secret)
