@@ -119,9 +119,9 @@ fn renewal_outlasts_stalled_update() {
         "a watched file of the release": changes_file(stalled(119)) => Never;
         "a later watched file": changes_file(stalled(120)) => After(TIMEOUT);
         "another release follows the Secret": stalled(10).new_secret().update_begins("third") => Never;
-        "another release follows much later": stalled(10).new_secret().wait(secs(11)).update_begins("third") => After(TIMEOUT - secs(11));
+        "another release follows much later": stalled(10).new_secret().wait(secs(11)).update_begins("third") => After(secs(289));
         "that release also changes a Secret": stalled(10).new_secret().wait(secs(11)).update_begins("third").new_secret() => Never;
-        "a change just before the timeout": stalled(10).new_secret().wait(TIMEOUT - secs(1)).new_secret() => After(secs(10));
+        "a change just before the timeout": stalled(10).new_secret().wait(secs(299)).new_secret() => After(secs(10));
         "a change while the renewal loads": stalled(10).new_secret().wait(TIMEOUT).secret_is(Loading).new_secret() => After(secs(10));
         "each renewal waits": stalled(10).new_secret().wait(TIMEOUT).secret_is(Settled).new_secret() => After(TIMEOUT);
     }
