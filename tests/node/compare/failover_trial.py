@@ -159,7 +159,12 @@ class RedisTrial(ClusterTrial):
     def wait_for_recovery(self) -> None:
         self.wait_until(
             "the group is complete and every client works",
-            lambda: all(each.works() for each in self.clients.values()) and self.is_complete() and self.writable(),
+            lambda: (
+                all(each.works() for each in self.clients.values())
+                and self.is_complete()
+                # The monitor of a master that was just demoted still reports its last successful write.
+                and len(self.writable()) == 1
+            ),
         )
 
     def verify(self) -> None:
