@@ -26,7 +26,7 @@
 //! | `room.can_spare()` | At most the budget is unavailable if this member restarts, or this member is down anyway. |
 //! | suspect | The program shows a sign of an error that would fail the edit, but that is not conclusive yet. |
 //! | released | The member has sent a write that frees its slot, so it must not use the slot that it still observes. |
-//! | floor | The number of Pods that worked when a member began to load a Secret. Below it, working members wait. |
+//! | floor | The number of Pods that worked when a member began to load a Secret. While fewer work, the others wait. |
 
 pub(super) mod facts;
 #[cfg(test)]
@@ -528,13 +528,18 @@ impl Disruption {
 
     /// Returns the times at which a decision in this file can change without an input.
     pub fn deadlines(&self, facts: &Facts) -> impl Iterator<Item = Duration> + use<> {
+        let check_ends_at = if facts.wants_restart {
+            check_ends_at(facts)
+        } else {
+            None
+        };
         let deadlines = [
             self.secrets_due_at(),
             self.wait_ends_at(facts),
             self.repair_ends_at(facts),
             self.overdue_at(facts),
             facts.returning.and(return_ends_at(facts)),
-            check_ends_at(facts).filter(|_| facts.wants_restart),
+            check_ends_at,
             min_ready_at(facts),
         ];
         deadlines.into_iter().flatten()
