@@ -67,8 +67,10 @@ expect() { # EXIT_STATUS COMMAND [PATTERN]
   timeout 330 bash -o pipefail -c "$2" >output 2>&1 || status=$?
   [ $status = "$1" ] && { [ $# = 2 ] || grep -qE "$3" output; } ||
     fail "$2: expected status $1 and \"${3:-}\", but got status $status: $(cat output)"
-  # Recent versions of kubectl warn about every undo of an applied Deployment.
-  ! grep -i warning: output | grep -vE "${3:-^$}|previously managed with 'kubectl apply'" || fail "$2 printed an unexpected warning"
+  # Recent versions of kubectl warn about every undo of an applied Deployment. Helm and kubectl also log the end of
+  # their own watches, for example if Helm cancels the watch of a hook that has failed.
+  local unrelated="previously managed with 'kubectl apply'|reflector\.go:[0-9]+\] "
+  ! grep -i warning: output | grep -vE "${3:-^$}|$unrelated" || fail "$2 printed an unexpected warning"
 }
 
 # Replaces the parts of an output that differ between runs, and the whitespace, which depends on them.
