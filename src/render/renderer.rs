@@ -20,7 +20,7 @@ use crate::restarts;
 use crate::roles::{self, Role, Roles};
 use crate::template::context::missing_port::{self, MissingPort};
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue, UnknownValues};
-use crate::template::{self, Bound, Limits, Rendered, Strictness, Templates, context};
+use crate::template::{self, Bound, Limits, PeerUse, Rendered, Strictness, Templates, context};
 use crate::warning::RenderWarning;
 
 /// A valid configuration and its rendered files.
@@ -344,6 +344,17 @@ impl Renderer {
         let package = effective_package(base, state, settings).ok()?;
         let parsed = self.parse(package, settings).ok()?;
         Some(parsed.templates.reach().bind == Bound::Leaders)
+    }
+
+    /// Returns how the templates and hooks use the EndpointSlices of the peer Service, or `None` if they do not parse.
+    pub fn peer_use(
+        &mut self,
+        state: &ClusterState,
+        base: &Package,
+        settings: &Settings,
+    ) -> Option<PeerUse> {
+        let package = effective_package(base, state, settings).ok()?;
+        Some(self.parse(package, settings).ok()?.templates.reach().peers)
     }
 
     /// Returns how the package uses the replica count, or `None` if the templates do not parse.

@@ -22,7 +22,7 @@ pub mod test_support;
 use std::collections::BTreeMap;
 
 pub(crate) use dependencies::BindUse;
-pub use dependencies::{Bound, NamedFields, Reach};
+pub use dependencies::{Bound, NamedFields, PeerUse, Reach};
 use engine::Registry;
 pub use engine::Strictness;
 pub use error::TemplateError;

@@ -109,6 +109,11 @@ impl Settings {
         (self.rollout == RolloutMode::Canary).then(|| rollout_state_name(service, &self.group))
     }
 
+    /// Returns whether the leader topology or `min-members` needs the list of the group's members.
+    pub fn needs_peers(&self) -> bool {
+        self.topology == Topology::Leader || self.min_members != MinMembers::Count(1)
+    }
+
     /// Returns whether kubesup manages the role label, which requires both `role-label` and the leader topology.
     pub fn manages_role_label(&self) -> bool {
         self.role_label == RoleLabel::Managed && self.topology == Topology::Leader

@@ -193,6 +193,7 @@ fn render_context_matches_schema() {
         kube: true,
         named: kubesup_render::template::NamedFields::default(),
         bind: Bound::Leaders,
+        peers: kubesup_render::template::PeerUse::Members,
     };
     let context = context::build(&census::input(&service), reach);
     assert!(context["bind"]["db"]["first"].is_object(), "{context:#}");

@@ -253,6 +253,7 @@ pub fn population<'a>(input: &Input<'a>) -> impl Iterator<Item = Member> + use<'
 
 pub use bind::BindGroup;
 pub use bind::population as bound_population;
+pub use kubernetes::ZONE_LABEL;
 
 /// Returns this member.
 pub fn me(input: &Input<'_>) -> Option<Member> {

@@ -35,6 +35,40 @@ pub struct Reach {
     pub bind: Bound,
     /// The fields of `kube` that are built on request.
     pub named: NamedFields,
+    /// The values that come from the EndpointSlices of the peer Service.
+    pub peers: PeerUse,
+}
+
+/// The values that templates can read from the EndpointSlices of the peer Service, in order of increasing precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum PeerUse {
+    /// No value.
+    #[default]
+    Nothing,
+    /// `kube.pod.zone`, which needs the slices only if the Pod has no zone label.
+    Zone,
+    /// `svc.members`, `svc.first`, `kube.endpoints`, or the Service's ports in `svc.me.cfg`.
+    Members,
+}
+
+impl PeerUse {
+    /// Returns the use of a path from the root of the context. A path reads every value below it.
+    fn of(keys: &Keys) -> PeerUse {
+        let overlaps = |value: &[&str]| value.iter().zip(keys).all(|(a, b)| a == b);
+        let members: [&[&str]; 4] = [
+            &["svc", "members"],
+            &["svc", "first"],
+            &["svc", "me", "cfg"],
+            &["kube", "endpoints"],
+        ];
+        if members.into_iter().any(overlaps) {
+            PeerUse::Members
+        } else if overlaps(&["kube", "pod", "zone"]) {
+            PeerUse::Zone
+        } else {
+            PeerUse::Nothing
+        }
+    }
 }
 
 /// The fields of `kube` that exist only if a template names them. A template that prints the whole context therefore
@@ -111,7 +145,14 @@ impl Reach {
         let leaders = reads_all
             || collector.has_unnamed_keys
             || keys.any(|key| key == "leader" || key == "first");
+        let peers = if reads_all {
+            PeerUse::Members
+        } else {
+            let uses = collector.paths.iter().map(PeerUse::of);
+            uses.max().unwrap_or_default()
+        };
         Reach {
+            peers,
             svc: reads("svc"),
             kube: reads("kube"),
             bind: match (reads("bind"), leaders) {

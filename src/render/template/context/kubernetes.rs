@@ -90,7 +90,7 @@ pub(super) fn tree(input: &Input<'_>, named: NamedFields) -> Value {
 }
 
 /// The label that the API server copies from the node to the Pod, since Kubernetes 1.35.
-const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 /// Returns the container's variables, overridden by `kubesup.dev/env` unless the container's `env` defines them.
 fn environment(input: &Input<'_>) -> Value {

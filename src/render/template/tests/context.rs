@@ -123,6 +123,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
             svc: true,
             kube: true,
             bind: Bound::Leaders,
+            peers: crate::template::PeerUse::Members,
             named: crate::template::NamedFields::default(),
         },
     )

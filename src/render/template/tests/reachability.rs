@@ -117,3 +117,30 @@ fn environment_is_built_only_if_named() {
         assert_eq!(templates.reach().named.env, expected, "{text}");
     }
 }
+
+#[test]
+fn only_values_from_endpoint_slices_need_peers() {
+    use crate::template::PeerUse::{Members, Nothing, Zone};
+    for (text, expected) in [
+        ("{{#eachAlive svc.members as |m|}}x{{/eachAlive}}", Members),
+        ("{{svc.first.sys.ip}}", Members),
+        ("{{svc.me.cfg.port}}", Members),
+        ("{{#with svc.me}}{{cfg.port}}{{/with}}", Members),
+        ("{{#with svc}}{{len members}}{{/with}}", Members),
+        ("{{#each cfg.a}}{{len @root.kube.endpoints}}{{/each}}", Members),
+        ("{{lookup kube cfg.key}}", Members),
+        ("{{toJson this}}", Members),
+        ("{{kube.pod.zone}}", Zone),
+        ("{{toJson kube.pod}}", Zone),
+        ("{{svc.me.sys.ip}} {{svc.group}} {{kube.pod.name}}", Nothing),
+        ("{{#eachAlive bind.db.members as |m|}}x{{/eachAlive}}", Nothing),
+        ("{{cfg.svc.members}} {{bind.db.first.sys.ip}}", Nothing),
+    ] {
+        let package = Package {
+            hooks: [(crate::package::Hook::Run, source("run", text))].into(),
+            ..Package::default()
+        };
+        let templates = compile(&package, Strictness::Lenient).expect("valid templates");
+        assert_eq!(templates.reach().peers, expected, "{text}");
+    }
+}
