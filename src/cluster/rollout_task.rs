@@ -158,6 +158,14 @@ async fn send(
             let peers = rollout.read_peers().await?;
             Response::Pods(peers.iter().map(|peer| peer.id).collect())
         }
+        Request::State
+        | Request::ReadShard(_)
+        | Request::CreateShard(_)
+        | Request::PatchShard(_)
+        | Request::Survey => {
+            let message = "cannot use the reports of a large group: they are not supported";
+            return Err(RolloutError::new(ErrorKind::Rejected, message));
+        }
         Request::StoredCopy(revision) => {
             let (version, copy) = rollout.read_stored_copy(revision).await?;
             Response::StoredCopy(version, copy)

@@ -28,11 +28,22 @@ pub enum Watch {
 }
 
 /// A change of the state, and the events to report if it succeeds.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct StateWrite {
     pub next: RolloutState,
     pub store: Option<ConfigMapRevision>,
     pub events: Vec<Event>,
+}
+
+impl StateWrite {
+    /// Returns a write that stores no copy and has no events.
+    pub fn of(next: RolloutState) -> StateWrite {
+        StateWrite {
+            next,
+            store: None,
+            events: Vec::new(),
+        }
+    }
 }
 
 /// When a member wants to send its next request.
@@ -102,6 +113,11 @@ impl Client {
     /// Returns whether a readable state has arrived.
     pub fn has_state(&self) -> bool {
         self.version.id.is_some()
+    }
+
+    /// Returns the `resourceVersion` of the last readable state.
+    pub fn version(&self) -> Option<&str> {
+        self.version.id.as_deref()
     }
 
     pub fn error(&self) -> Option<&RolloutError> {

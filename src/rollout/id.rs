@@ -68,7 +68,7 @@ impl TryFrom<String> for Digest {
 pub struct ConfigMapRevisionId(pub(crate) Digest);
 
 /// The identity of the Secrets that a Pod's annotations name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SecretsId {
     names: Digest,
     content: Digest,
@@ -129,19 +129,43 @@ impl TemplateHash {
     }
 }
 
-/// The first eight characters of a Pod's UID.
+/// The beginning of a Pod's UID: eight characters in a small group, and sixteen in a large group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-pub struct PodId(u64);
+pub struct PodId(u128);
 
 impl PodId {
-    /// Returns the ID of the Pod with this UID.
+    /// Returns the ID of the Pod with this UID in a small group.
     pub fn of(uid: &str) -> PodId {
-        let mut id = [0; 8];
-        for (to, from) in id.iter_mut().zip(uid.bytes().filter(u8::is_ascii_graphic)) {
+        PodId::long(uid).short()
+    }
+
+    /// Returns the ID of the Pod with this UID in a large group. Among 5,000 Pods, two short IDs are equal in one of 300
+    /// groups. Dashes after the short ID are skipped.
+    pub fn long(uid: &str) -> PodId {
+        let characters = uid.bytes().filter(u8::is_ascii_graphic).enumerate();
+        let kept = characters.filter(|(index, it)| *index < 8 || *it != b'-');
+        PodId::of_bytes(kept.map(|(_, it)| it))
+    }
+
+    fn of_bytes(bytes: impl Iterator<Item = u8>) -> PodId {
+        let mut id = [0; 16];
+        for (to, from) in id.iter_mut().zip(bytes) {
             *to = from;
         }
-        PodId(u64::from_be_bytes(id))
+        PodId(u128::from_be_bytes(id))
+    }
+
+    /// Returns the ID of the same Pod in a small group.
+    #[must_use]
+    pub fn short(self) -> PodId {
+        PodId(self.0 >> 64 << 64)
+    }
+
+    /// Returns a number below `range` that is evenly distributed among Pods, and differs for each `round`.
+    pub(crate) fn lot(self, round: u64, range: usize) -> usize {
+        let Digest(hash) = Digest::of([&self.0.to_be_bytes()[..], &round.to_be_bytes()]);
+        usize::try_from(hash % range.max(1) as u64).unwrap_or(0)
     }
 }
 
@@ -158,8 +182,8 @@ impl fmt::Debug for PodId {
 }
 
 impl From<String> for PodId {
-    fn from(uid: String) -> PodId {
-        PodId::of(&uid)
+    fn from(id: String) -> PodId {
+        PodId::of_bytes(id.bytes().filter(u8::is_ascii_graphic))
     }
 }
 

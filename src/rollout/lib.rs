@@ -7,7 +7,8 @@
 //!
 //! | Part | Content | Read with |
 //! |---|---|---|
-//! | [`STATE_ANNOTATION`] | The [`Group`] | [`RolloutState::parse`] |
+//! | [`STATE_ANNOTATION`] | The [`Group`] | [`RolloutState::from_annotations`] |
+//! | [`WAVES_ANNOTATION`] | The [`Waves`], if the group is large | The same |
 //! | [`PHASE_ANNOTATION`] | The [`RolloutPhase`], for `kubectl wait` | |
 //! | `binaryData` | The ConfigMaps of the stable revision, under [`stored_copy_key`] | [`ConfigMapRevision::decode`] |
 //!
@@ -66,7 +67,9 @@
 //! 10. **A revert needs no canary and no evidence,** if it restores the previous stable revision with the same Pod
 //!     template and Secrets. After a failure, it is an ordinary edit.
 //!
-//! A group that wants more than [`MAX_MEMBERS`] Pods applies no edit, but still undoes a failed or reverted one.
+//! A group that wants more than [`MAX_MEMBERS`] Pods becomes *large*: its members keep their rows in reports, and one of
+//! them hands out the slots in waves. `large.rs` describes that. A group that cannot become large applies no edit, but
+//! still undoes a failed or reverted one.
 //!
 //! A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
 //! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision.
@@ -99,6 +102,7 @@
 //! - **Ask before loading a Secret or a watched file:** report [`SecretProgress::Waiting`], and wait for
 //!   [`Member::admits_secrets`].
 //! - **Cache [`Grant::own_copy`] and [`Member::handover`]** for the next container.
+//! - **Start and stop the [`Member::watches`].**
 //! - **Send [`Input::Tick`]** at [`Member::next_deadline`].
 //! - **Log each new element of [`Summary::problems`].** [`Member::summary`] provides the status.
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.
@@ -118,6 +122,7 @@ mod client;
 mod error;
 mod evidence;
 mod id;
+mod large;
 mod member;
 mod message;
 mod patch;
@@ -135,10 +140,12 @@ pub use error::{ErrorKind, RolloutError};
 pub use evidence::{Evidence, TestResults};
 pub use id::{ConfigMapRevisionId, PodId, SecretsId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
+pub use large::{Progress, SHARDS, Shard, ShardId, ShardPatch, SizeLimit, Survey, Waves};
 pub use member::Member;
 pub use message::{
     AttemptProgress, AttemptSpec, Cause, Edits, Event, Grant, Handover, Input, Local, MemberConfig,
     MemberHealth, Output, Promotion, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,
+    Watches,
 };
 pub use patch::Patch;
 pub use revision::{
@@ -157,6 +164,9 @@ pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 
 /// The annotation that contains the [`RolloutState`].
 pub const STATE_ANNOTATION: &str = "kubesup.dev/rollout-state";
+
+/// The annotation that contains the [`Waves`] of a large group.
+pub const WAVES_ANNOTATION: &str = "kubesup.dev/rollout-waves";
 
 /// The annotation that contains the [`RolloutPhase`].
 pub const PHASE_ANNOTATION: &str = "kubesup.dev/rollout-phase";

@@ -13,10 +13,12 @@
 //! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
+//! | `large` | What the other modules see of a large group, and how the member reports to it. |
 
 mod choose;
 mod copies;
 mod fail;
+mod large;
 mod plan;
 mod report;
 mod requests;
@@ -32,6 +34,7 @@ use std::time::Duration;
 
 use self::choose::Decision;
 use self::copies::Copies;
+use self::large::Large;
 use self::retry::Retries;
 use self::secrets::Replacement;
 use self::slot::{Disruption, Need};
@@ -39,13 +42,14 @@ use self::state::{
     Attempt, ContainerHistory, MemberState, PodMilestone, PriorHealth, Readiness, ReturnRestart,
 };
 use self::timer::{is_due, track};
+pub(crate) use self::turn::RELEASE_DELAY;
 use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event,
     Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Outcome, Output,
-    Owner, Problem, Promotion, Role, RolloutPhase, Row, Scope, SecretProgress, Summary, TemplateId,
-    Update, Workload,
+    Owner, Problem, Promotion, Role, RolloutError, RolloutPhase, Row, Scope, SecretProgress,
+    Summary, TemplateId, Update, Workload,
 };
 
 /// How long the previous program stops before the member records that in its row.
@@ -58,6 +62,9 @@ pub struct Member {
     config: MemberConfig,
     local: Local,
     roster: Roster,
+    /// Whether the roster comes from a watch of the EndpointSlices, which only a small group has.
+    has_peers: bool,
+    large: Large,
     /// `None` until the first report.
     owner: Option<Owner>,
     /// This Pod's template if the state names it, or else the workload's template when this Pod first read it.
@@ -117,6 +124,8 @@ impl Member {
             Scope::Alone { .. } => (Edits::All, handover.failed),
         };
         Member {
+            large: Large::new(&config),
+            has_peers: false,
             config,
             local: Local::default(),
             roster: Roster::default(),
@@ -147,7 +156,8 @@ impl Member {
     pub fn step(&mut self, input: Input, now: Duration) -> Vec<Output> {
         let was_held = self.held_target().is_some();
         let mut events = self.record(input, now);
-        if !was_held && !self.local.terminating {
+        self.refresh_view(now);
+        if !was_held && !self.local.terminating && (!self.is_large() || self.large.is_planner()) {
             events.extend(self.held_target().map(Event::Held));
         }
         let was_new = self.history == ContainerHistory::New;
@@ -203,6 +213,7 @@ impl Member {
             checks_often: phase == Some(RolloutPhase::Progressing)
                 || self.disruption.holds_slot()
                 || is_new_leader,
+            forbids_peers: self.is_large() && self.exceeds_limit(),
         }
     }
 
@@ -261,9 +272,10 @@ impl Member {
         })
     }
 
-    /// Returns the last known state of the group, unless it describes other ConfigMaps.
+    /// Returns the last known state of the group, unless it describes other ConfigMaps. In a large group, the rows of
+    /// the other members are only examples.
     pub fn group(&self) -> Option<&Group> {
-        let group = self.client.state().group.as_ref();
+        let group = self.large.view().or(self.client.state().group.as_ref());
         group.filter(|group| group.config_maps == self.config.config_maps)
     }
 
@@ -300,18 +312,21 @@ impl Member {
             deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));
             deadlines.extend(self.client.deadlines().map(Some));
             deadlines.extend(self.roster.deadlines().map(Some));
+            deadlines.extend(self.large_deadlines(now));
         }
         deadlines.into_iter().flatten().filter(|at| *at > now).min()
     }
 
     /// Describes the last known state of the rollout, and this member's problems.
     pub fn summary(&self) -> Summary {
-        let mut summary = Summary::new(
-            self.client.state(),
-            self.roster.peers(),
-            self.workload(),
-            None,
-        );
+        let state = self.client.state();
+        let mut summary = match state.large() {
+            Some((group, waves)) => {
+                let own = self.roster.get(self.config.id);
+                Summary::of_overview(group, &waves.overview, own, self.row().copied())
+            }
+            None => Summary::new(state, self.roster.peers(), self.workload(), None),
+        };
         summary.problems = self.problems();
         summary
     }
@@ -321,8 +336,10 @@ impl Member {
         if let Watch::Broken(problem) = self.client.watch() {
             return vec![problem.clone()];
         }
-        let mut problems = crate::summary::problems(self.group(), self.desired_replicas());
-        problems.extend(self.client.error().cloned().map(Problem::Request));
+        let is_stuck = self.is_oversized() && self.cannot_enlarge();
+        let excess = is_stuck.then(|| self.desired_replicas());
+        let mut problems = crate::summary::problems(self.group(), excess);
+        problems.extend(self.request_error().cloned().map(Problem::Request));
         if let Some(Owner::Unreadable(error)) = &self.owner {
             problems.push(Problem::Workload(error.clone()));
         }
@@ -355,23 +372,20 @@ impl Member {
                 self.track_renewal(&local, now);
                 self.local = local;
             }
-            Input::Peers(peers) => self.roster.set_peers(peers),
-            Input::Workload(owner) => {
-                self.owner = Some(owner);
-                self.template = self.template.or(self.workload().map(|it| it.template));
+            Input::Peers(peers) => {
+                self.roster.set_peers(peers);
+                self.has_peers = true;
             }
+            Input::Workload(owner) => self.record_owner(owner),
             Input::Observed(update) => {
                 let is_first = !self.client.has_state();
                 self.client.observe(update);
-                if is_first && let Some(row) = self.row().copied() {
-                    // The previous container wrote this row, and may have started before a template change.
-                    self.template = row.template.or(self.template);
-                    self.has_restarted = true;
-                    self.has_failed_promotion = row.role == Some(Role::FailedLeader)
-                        && (Some(row.revision), row.secrets)
-                            == (self.latest(), self.local.secrets_id);
-                    self.interrupted = row.exit_fails.then_some((row.revision, Cause::Exit));
+                if is_first && !self.is_large() {
+                    self.inherit_row();
                 }
+            }
+            Input::Response(response) if self.awaits_large_response() => {
+                self.receive_large(response, now);
             }
             Input::Response(response) => return self.client.receive(self.config.id, response, now),
             Input::Retry if self.is_alone() => self.failed = None,
@@ -380,10 +394,23 @@ impl Member {
         Vec::new()
     }
 
+    /// Continues after the previous container, if that has left a row.
+    fn inherit_row(&mut self) {
+        let Some(row) = self.row().copied() else {
+            return;
+        };
+        // The previous container may have started before a template change.
+        self.template = row.template.or(self.template);
+        self.has_restarted = true;
+        self.has_failed_promotion = row.role == Some(Role::FailedLeader)
+            && (Some(row.revision), row.secrets) == (self.latest(), self.local.secrets_id);
+        self.interrupted = row.exit_fails.then_some((row.revision, Cause::Exit));
+    }
+
     /// Updates the facts that depend on time or on earlier inputs.
     fn track_conditions(&mut self, now: Duration) {
         let is_live = *self.client.watch() == Watch::Live;
-        let group = self.client.state().group.as_ref();
+        let group = self.large.view().or(self.client.state().group.as_ref());
         self.roster.refresh(self.config.id, group, is_live, now);
 
         if let Some(template) = self.stable_template() {
@@ -546,9 +573,14 @@ impl Member {
         (is_waiting && self.is_undone()).then_some(group.target)
     }
 
-    /// Returns whether the group is too large for edits. The additional Pods of a rolling update do not count.
+    /// Returns whether the group has too many Pods for this member to apply edits.
     fn is_oversized(&self) -> bool {
-        self.desired_replicas() > crate::MAX_MEMBERS
+        self.exceeds_limit() && (!self.is_large() || self.local.needs_peers)
+    }
+
+    /// Returns the error of the last request for the state, or else for the report.
+    fn request_error(&self) -> Option<&RolloutError> {
+        self.client.error().or(self.large.error())
     }
 
     fn latest(&self) -> Option<ConfigMapRevisionId> {
@@ -627,7 +659,7 @@ impl Member {
 
     /// Returns this member's row if the member may use its slot.
     fn slot(&self) -> Option<&Row> {
-        if self.client.has_released() {
+        if self.has_released() {
             return None;
         }
         self.row().filter(|row| row.slot.is_some())

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     CheckResult, ConfigMapRevision, ConfigMapRevisionId, Failure, Load, Owner, Patch, Peer, PodId,
-    Rejection, RolloutError, RolloutSettings, RolloutState, SecretsId, StateError, StoredCopyError,
-    TemplateHash, TestResults, Wait,
+    Rejection, RolloutError, RolloutSettings, RolloutState, SecretsId, Shard, ShardId, ShardPatch,
+    StateError, StoredCopyError, Survey, TemplateHash, TestResults, Wait,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -17,6 +17,8 @@ use crate::{
 pub struct MemberConfig {
     /// This Pod's ID.
     pub id: PodId,
+    /// This Pod's ID in a large group.
+    pub long_id: PodId,
     /// This Pod's name.
     pub name: String,
     /// The names of the ConfigMaps that the Pod's annotations name, including optional ones.
@@ -62,7 +64,8 @@ pub struct Handover {
 pub enum Input {
     /// The status of the local service changed.
     Local(Local),
-    /// The EndpointSlices changed. The list includes this Pod and unready Pods, and has each Pod once.
+    /// The EndpointSlices changed. The list includes this Pod and unready Pods, and has each Pod once. See
+    /// [`Watches::peers`].
     Peers(Vec<Peer>),
     /// The workload that owns this Pod changed. A healthy member applies no edit before the first report.
     Workload(Owner),
@@ -132,6 +135,21 @@ pub struct Local {
     pub promotion: Option<Promotion>,
     /// Whether this Pod is being deleted. A stop of only the container must not set this.
     pub terminating: bool,
+    /// Whether this Pod has the `Ready` condition. It replaces the Pod's endpoint while the member does not watch its
+    /// peers.
+    pub is_ready: bool,
+    /// Whether the service needs to know its peers: for a leader, for `min-members`, or because a template lists them.
+    /// Such a member does not take part in a large group.
+    pub needs_peers: bool,
+}
+
+/// The watches that a member needs in addition to that of the state. A member of a large group usually needs neither.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Watches {
+    /// The EndpointSlices of the peer Service, for [`Input::Peers`].
+    pub peers: bool,
+    /// The workload, for [`Input::Workload`].
+    pub workload: bool,
 }
 
 /// The state of the program's promotion to the leader.
@@ -175,6 +193,8 @@ pub struct Grant {
     pub may_return: bool,
     /// Whether health checks must run often, because the rollout is incomplete or waits for this member.
     pub checks_often: bool,
+    /// Whether the service must reject an edit that needs its peers, because the group has too many.
+    pub forbids_peers: bool,
 }
 
 /// The edits that a service may write before the member begins an attempt with them.
@@ -325,6 +345,16 @@ pub enum Request {
     Pods,
     /// Read this revision's stored copy from the state object. Respond with [`Response::StoredCopy`].
     StoredCopy(ConfigMapRevisionId),
+    /// Read the state without its stored copy. Respond with [`Response::State`].
+    State,
+    /// Read a shard of a large group's reports. Respond with [`Response::Shard`].
+    ReadShard(ShardId),
+    /// Create the shard with [`Shard::initial_data`], or add that data to it. Respond with [`Response::Written`].
+    CreateShard(ShardId),
+    /// Patch a shard. Respond with [`Response::Written`], or with [`Response::Conflict`] if its condition does not hold.
+    PatchShard(ShardPatch),
+    /// Read all shards, the EndpointSlices and the workload. Respond with [`Response::Survey`].
+    Survey,
 }
 
 /// The result of a [`Request`].
@@ -332,7 +362,7 @@ pub enum Request {
 pub enum Response {
     /// The patch was applied.
     Written,
-    /// The state object has another `resourceVersion`.
+    /// The patch had no effect, because the object has changed.
     Conflict,
     /// The revision of the ConfigMaps, computed in the same way as [`Local::latest`].
     ConfigMaps(Option<ConfigMapRevisionId>),
@@ -340,6 +370,12 @@ pub enum Response {
     Pods(BTreeSet<PodId>),
     /// The `resourceVersion` of the state object, and the result of [`ConfigMapRevision::decode`] or `Missing`.
     StoredCopy(String, Result<ConfigMapRevision, StoredCopyError>),
+    /// The state. One that cannot be parsed is an error.
+    State(Box<RolloutState>),
+    /// The shard, or `None` if it does not exist.
+    Shard(Option<Shard>),
+    /// The result of a survey.
+    Survey(Box<Survey>),
 }
 
 /// An event. Only the member whose write caused a change of the phase reports that change.

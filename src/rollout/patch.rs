@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::summary::annotated_phase;
 use crate::{
     ConfigMapRevision, ConfigMapRevisionId, PHASE_ANNOTATION, RolloutState, STATE_ANNOTATION,
-    stored_copy_key,
+    WAVES_ANNOTATION, stored_copy_key,
 };
 
 /// A compare-and-swap of the state object, which changes the state and the stored copy together.
@@ -17,6 +17,8 @@ pub struct Patch {
     pub(crate) state: Box<RolloutState>,
     pub(crate) store: Option<ConfigMapRevision>,
     pub(crate) remove: Option<ConfigMapRevisionId>,
+    /// Whether the waves annotation changes. The patch of a small group never mentions it otherwise.
+    changes_waves: bool,
 }
 
 impl Patch {
@@ -26,6 +28,7 @@ impl Patch {
         let remove = stored.filter(|old| Some(*old) != next.stored_revision());
         Patch {
             version: version.to_owned(),
+            changes_waves: next.waves != previous.waves,
             state: Box::new(next),
             store: None,
             remove,
@@ -34,8 +37,21 @@ impl Patch {
 
     /// Returns the body of an `application/merge-patch+json` request. The duration depends on the stored copy's size.
     pub fn to_json(&self) -> Value {
-        let phase = annotated_phase(&self.state).map(|phase| phase.to_string());
-        let annotations = json!({STATE_ANNOTATION: self.state.to_json(), PHASE_ANNOTATION: phase});
+        let waves = self.state.large().map(|(_, waves)| waves);
+        let phase = match waves {
+            Some(waves) => Some(waves.overview.phase),
+            None => annotated_phase(&self.state),
+        };
+        let mut annotations = Map::new();
+        annotations.insert(STATE_ANNOTATION.to_owned(), self.state.to_json().into());
+        annotations.insert(
+            PHASE_ANNOTATION.to_owned(),
+            phase.map(|it| it.to_string()).into(),
+        );
+        if self.changes_waves {
+            let text = waves.map(|waves| json!(waves).to_string());
+            annotations.insert(WAVES_ANNOTATION.to_owned(), text.into());
+        }
         let metadata = json!({"resourceVersion": self.version, "annotations": annotations});
         let removed = self.remove.iter();
         let mut data: Map<_, _> = removed

@@ -23,13 +23,6 @@ pub struct Roster {
     recovers_at: Option<Duration>,
 }
 
-/// Returns when a slot or the canary's role expires. A running member has reported a result before then.
-fn expiry(row: &Row, now: Duration) -> Duration {
-    now.saturating_add(row.drain.unwrap_or_default())
-        .saturating_add(row.settings.timeout)
-        .saturating_add(row.settings.stability_window)
-}
-
 impl Roster {
     pub fn peers(&self) -> &[Peer] {
         &self.peers
@@ -79,7 +72,7 @@ impl Roster {
             }
             let at = match awaited.get(id) {
                 Some((previous, at)) if previous == row => *at,
-                _ => expiry(row, now),
+                _ => now.saturating_add(row.expiry()),
             };
             self.awaited.insert(*id, (*row, at));
         }
@@ -90,7 +83,7 @@ impl Roster {
         {
             let at = match canary {
                 Some((previous, target, at)) if (previous, target) == (pod, group.target) => at,
-                _ => expiry(row, now),
+                _ => now.saturating_add(row.expiry()),
             };
             // A slow shutdown delays the canary's verdict, so its role lasts at least as long as its slot.
             let at = match self.awaited.get(&pod) {

@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use crate::id::Digest;
 use crate::{
-    Cause, ConfigMapRevisionId, Evidence, Peer, PodId, RolloutSettings, STATE_ANNOTATION,
-    SecretsId, TemplateHash, TemplateId, Workload, WorkloadRef,
+    Cause, ConfigMapRevision, ConfigMapRevisionId, Evidence, MAX_STORED_BYTES, Peer, PodId,
+    RolloutSettings, STATE_ANNOTATION, SecretsId, SizeLimit, TemplateHash, TemplateId,
+    WAVES_ANNOTATION, Waves, Workload, WorkloadRef,
 };
 
 /// The version of the JSON format. Every release must still read the states in `tests/samples`.
@@ -17,13 +18,30 @@ use crate::{
 /// Prefer a new field with a default to a new version, which the previous release's Pods cannot read during an upgrade.
 const VERSION: u64 = 5;
 
-/// The content of the state annotation.
+/// The annotation of the state object with which a test lowers the [`SizeLimit`]. A release build ignores it.
+#[cfg(any(test, feature = "test-support"))]
+const TEST_LIMIT_ANNOTATION: &str = "kubesup.dev/test-size-limit";
+
+/// The content of the state object's annotations.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RolloutState {
     /// The rollout, or `None` until the first member has joined.
     pub group: Option<Group>,
-    /// Whether the annotation exists.
+    /// The size above which the group must be large.
+    pub limit: SizeLimit,
+    /// Whether the state annotation exists.
     pub(crate) initialized: bool,
+    pub(crate) waves: WavesAnnotation,
+}
+
+/// The content of the [`WAVES_ANNOTATION`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) enum WavesAnnotation {
+    #[default]
+    Absent,
+    /// The annotation is damaged, or the group has been reset. The next write removes or replaces it.
+    Unusable,
+    Valid(Box<Waves>),
 }
 
 /// The rollout of a group.
@@ -184,8 +202,18 @@ pub struct Row {
     pub settings: RolloutSettings,
 }
 
+impl Row {
+    /// Returns how long the row can stay unchanged while its member holds a slot or is the canary. A running member has
+    /// reported a result before then.
+    pub(crate) fn expiry(&self) -> Duration {
+        (self.drain.unwrap_or_default())
+            .saturating_add(self.settings.timeout)
+            .saturating_add(self.settings.stability_window)
+    }
+}
+
 /// A program's result with the revision in its row.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Outcome {
     /// The Pod has not been healthy and ready with the revision.
@@ -307,6 +335,25 @@ pub enum CommandError {
 }
 
 impl RolloutState {
+    /// Parses the annotations of the state object.
+    pub fn from_annotations(all: &BTreeMap<String, String>) -> Result<RolloutState, StateError> {
+        let mut state = RolloutState::parse(all.get(STATE_ANNOTATION).map(String::as_str))?;
+        if let Some(text) = all.get(WAVES_ANNOTATION) {
+            state.waves = match (serde_json::from_str(text), &state.group) {
+                (Ok(waves), Some(_)) => WavesAnnotation::Valid(waves),
+                _ => WavesAnnotation::Unusable,
+            };
+        }
+        #[cfg(any(test, feature = "test-support"))]
+        if let Some(limit) = all
+            .get(TEST_LIMIT_ANNOTATION)
+            .and_then(|it| it.parse().ok())
+        {
+            state.limit = SizeLimit::for_tests(limit);
+        }
+        Ok(state)
+    }
+
     /// Parses the value of the state annotation. A missing or empty annotation is a state without a group.
     pub fn parse(annotation: Option<&str>) -> Result<RolloutState, StateError> {
         let Some(text) = annotation.filter(|text| !text.trim().is_empty()) else {
@@ -330,12 +377,59 @@ impl RolloutState {
         Ok(RolloutState::new(group))
     }
 
-    /// Returns a state with this group.
+    /// Returns a state with this small group.
     pub fn new(group: Option<Group>) -> RolloutState {
         RolloutState {
             group,
             initialized: true,
+            ..RolloutState::default()
         }
+    }
+
+    /// Returns a state with this large group.
+    pub(crate) fn with_waves(group: Group, waves: Waves) -> RolloutState {
+        RolloutState {
+            waves: WavesAnnotation::Valid(Box::new(waves)),
+            ..RolloutState::new(Some(group))
+        }
+    }
+
+    /// Returns the state after a writer other than the planner has changed the stage. That closes the wave of a large
+    /// group, and calls for a planner.
+    pub(crate) fn with_stage_of(&self, group: Group) -> RolloutState {
+        let Some((_, waves)) = self.large() else {
+            return RolloutState::new(Some(group));
+        };
+        let mut waves = waves.clone();
+        waves.summon();
+        waves.overview.phase = group.phase();
+        RolloutState::with_waves(group, waves)
+    }
+
+    /// Returns the group and its waves, if the group is large.
+    pub(crate) fn large(&self) -> Option<(&Group, &Waves)> {
+        match (&self.group, &self.waves) {
+            (Some(group), WavesAnnotation::Valid(waves)) => Some((group, waves)),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the members keep their rows in reports. A [`Survey`](crate::Survey) reads them.
+    pub fn is_large(&self) -> bool {
+        self.large().is_some()
+    }
+
+    /// Returns whether the group is large, or is about to become large. A new Pod then does not list its peers.
+    pub fn expects_large(&self, workload: Option<&Workload>) -> bool {
+        self.is_large() || workload.is_some_and(|it| self.limit.is_exceeded_by(it.replicas))
+    }
+
+    /// Returns the state that makes each member of a large group repair its report, if that is missing or damaged.
+    pub fn audit(&self) -> Option<RolloutState> {
+        let (group, waves) = self.large()?;
+        let mut waves = waves.clone();
+        waves.audit = waves.audit.wrapping_add(1);
+        Some(RolloutState::with_waves(group.clone(), waves))
     }
 
     /// Returns the value of the state annotation.
@@ -353,7 +447,7 @@ impl RolloutState {
             return Err(CommandError::NotFailed(group.target));
         }
         group.is_release = false;
-        Ok(RolloutState::new(Some(group)))
+        Ok(self.with_stage_of(group))
     }
 
     /// Returns the state after `kubesup rollout promote`. The members apply the target without slots or rollback, even
@@ -363,7 +457,7 @@ impl RolloutState {
         group.begin();
         group.stage = Stage::Promoted;
         (group.is_release, group.secret_floor) = (false, None);
-        Ok(RolloutState::new(Some(group)))
+        Ok(self.with_stage_of(group))
     }
 
     /// Returns the revision that is stored in the state object.
@@ -523,6 +617,50 @@ impl Group {
         } else {
             Stage::Canary
         };
+    }
+
+    /// Records the Pod template of an update that has ended. Returns whether a failed target gets another attempt.
+    pub(crate) fn adopt_template(
+        &mut self,
+        template: TemplateId,
+        latest: Option<ConfigMapRevisionId>,
+    ) -> bool {
+        let previous = self.template.replace(template);
+        if previous.is_none_or(|it| it == template) {
+            return false;
+        }
+        self.released_revision = latest;
+        if self.stage == Stage::Promoted {
+            return false;
+        }
+        let had_failed = self.failure().is_some();
+        self.begin();
+        had_failed
+    }
+
+    /// Records that the target belongs to a new Pod template, if no member has tried it with the previous one.
+    pub(crate) fn record_release(&mut self, workload: &Workload) {
+        let is_new_template = self.workload.as_ref() == Some(&workload.reference)
+            && (self.stable_template).is_some_and(|it| it.id != workload.template);
+        if is_new_template && self.stage == Stage::Canary && self.canary.is_none() {
+            self.is_release = true;
+        }
+    }
+
+    /// Returns the copy of the stable revision and records its size, if it is not stored yet and fits.
+    pub(crate) fn store_copy<'a>(
+        &mut self,
+        mut copies: impl Iterator<Item = &'a ConfigMapRevision>,
+    ) -> Option<ConfigMapRevision> {
+        if self.stored_size.is_some() {
+            return None;
+        }
+        let copy = copies.find(|it| it.id() == self.stable)?;
+        if copy.size() > MAX_STORED_BYTES {
+            return None;
+        }
+        self.stored_size = Some(copy.size());
+        Some(copy.clone())
     }
 
     /// Returns whether the workload has returned to its previous Pod template, and the target has not.

@@ -1,17 +1,20 @@
 //! Describes a rollout for status output, and decides the result of `kubesup rollout status --wait`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use crate::large::Overview;
 use crate::{
-    CheckResult, ConfigMapRevisionId, Evidence, Group, Load, Outcome, PodId, Rejection, Role,
-    RolloutError, RolloutPhase, RolloutSettings, RolloutState, Row, SecretsId, Stage, StateError,
-    StoredCopyError, Update, Workload,
+    CheckResult, ConfigMapRevisionId, Evidence, Group, Load, Outcome, PodId, Progress, Rejection,
+    Role, RolloutError, RolloutPhase, RolloutSettings, RolloutState, Row, SecretsId, Stage,
+    StateError, StoredCopyError, Survey, Update, Workload,
 };
 
-/// The maximum number of desired Pods in a group that uses `rollout: canary`.
+/// The maximum number of desired Pods in a group whose members all watch each other.
 /// A rollout sends about 2N writes to each of N members, so its traffic grows faster than the group.
-/// At the limit, the members report an error and apply no edit, but they still roll back.
+/// At the limit, the group becomes large. If it cannot, the members report an error and apply no edit, but they still
+/// roll back.
 pub const MAX_MEMBERS: usize = 200;
 
 /// The size of the largest group whose members always watch the state. Its rollout causes about 16 MB of traffic.
@@ -47,8 +50,10 @@ impl Peer {
 pub struct Summary {
     /// The group, or `None` if no member has joined.
     pub group: Option<Group>,
-    /// The Pods that are not terminating, sorted by name.
+    /// The Pods that are not terminating, sorted by name. A member of a large group lists only itself.
     pub members: Vec<MemberSummary>,
+    /// The counts of a large group, or `None` for a small group.
+    pub progress: Option<Progress>,
     /// The next step of the rollout or rollback, or `None` if it has ended.
     pub waiting: Option<Wait>,
     /// The problems that the state and the peers reveal.
@@ -177,6 +182,12 @@ pub enum Wait {
     Completion,
     /// These members have [`CheckResult::Pending`].
     Check(Vec<String>),
+    /// These available Pods of a large group have no report.
+    Reports(Vec<String>),
+    /// These members of a large group have followed the canary, and have not passed the stability window.
+    Trial(Vec<String>),
+    /// A large group is rolling out or rolling back. Its members know only these counts.
+    Waves(Progress),
 }
 
 /// Formats up to three Pod names.
@@ -189,6 +200,14 @@ impl Wait {
     pub fn advice(&self) -> Option<&'static str> {
         match self {
             Wait::Canary(_) | Wait::Completion | Wait::Undone => None,
+            Wait::Waves(_) => Some("run kubesup rollout status for details"),
+            Wait::Reports(_) => Some(
+                "check the Pods' logs, and that their Role is the current output of kubesup rbac",
+            ),
+            Wait::Trial(_) => Some(
+                "check whether the edit has disconnected these Pods from the API server; revert it, or delete the Pods \
+                 if their nodes have failed",
+            ),
             Wait::Secret(_) => Some("fix that change, or run kubesup rollout promote"),
             Wait::Update(update, _) if *update != Update::Progressing => None,
             Wait::Drain(..) => {
@@ -256,6 +275,16 @@ impl fmt::Display for Wait {
             Wait::Rollback(pods) => write!(f, "{} to roll back", list(pods)),
             Wait::Completion => f.write_str("the last stability window to end"),
             Wait::Check(pods) => write!(f, "{} to repeat the check", list(pods)),
+            Wait::Reports(pods) => write!(f, "{} to report", list(pods)),
+            Wait::Trial(pods) => write!(
+                f,
+                "the first tenth of the Pods to pass the stability window, which {} have not",
+                list(pods)
+            ),
+            Wait::Waves(Progress { desired, updated, .. }) => write!(
+                f,
+                "the group, in which {updated} of {desired} Pods have the target revision"
+            ),
         }
     }
 }
@@ -306,9 +335,9 @@ pub enum Problem {
         "members have different rollout settings ({0}, and {1}), so the lowest rollout-max-unavailable applies; use the same settings in all Pods"
     )]
     Settings(RolloutSettings, RolloutSettings),
-    /// The group has this many desired Pods.
+    /// The group has this many desired Pods, and cannot become large.
     #[error(
-        "cannot roll out edits to {0} members: the limit is {MAX_MEMBERS}; split the group, or set rollout to parallel"
+        "cannot roll out edits to {0} members: above {MAX_MEMBERS}, the Pods need the Role that kubesup rbac prints for that size, and cannot use a leader, min-members or a template that lists their peers; run kubesup check to see what to change, or set rollout to parallel"
     )]
     TooManyMembers(usize),
 }
@@ -324,6 +353,12 @@ impl Summary {
         secrets: Option<SecretsId>,
     ) -> Summary {
         let group = state.group.as_ref();
+        // Two Pods with one ID share a row, so it proves nothing about either.
+        let mut users = BTreeMap::<PodId, usize>::new();
+        for peer in peers.iter().filter(|peer| !peer.terminating) {
+            *users.entry(peer.id).or_default() += 1;
+        }
+        let row = |id| group?.rows.get(id).filter(|_| users.get(id) == Some(&1));
         let mut members: Vec<_> = peers
             .iter()
             .filter(|peer| !peer.terminating)
@@ -331,12 +366,13 @@ impl Summary {
                 name: peer.name.clone(),
                 id: peer.id,
                 available: peer.serving,
-                row: group.and_then(|group| group.rows.get(&peer.id)).copied(),
+                row: row(&peer.id).copied(),
             })
             .collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let desired = workload.map_or(members.len(), |workload| workload.replicas);
-        let mut problems = problems(group, desired);
+        let is_stuck = !state.is_large() && state.limit.is_exceeded_by(desired);
+        let mut problems = problems(group, is_stuck.then_some(desired));
         let update = workload.and_then(|workload| workload.unfinished_update(group, peers));
         if let Some(secrets) = secrets {
             let rows = members.iter_mut().filter_map(|member| member.row.as_mut());
@@ -355,11 +391,104 @@ impl Summary {
         Summary {
             group: group.cloned(),
             members,
+            progress: None,
             waiting,
             problems,
             // The desired number of a DaemonSet is unknown until its controller has observed it.
             is_scaled_to_zero: workload.is_some_and(|it| it.replicas == 0)
                 && update != Some(Update::Progressing),
+        }
+    }
+
+    /// Describes a large group, as [`Summary::new`] describes a small one. Read `state` before the survey.
+    pub fn of_large_group(
+        state: &RolloutState,
+        survey: &Survey,
+        secrets: Option<SecretsId>,
+    ) -> Summary {
+        let workload = survey.workload.as_ref();
+        let mut summary = Summary::new(&survey.merge(state), &survey.peers, workload, secrets);
+        let (Some(group), reports) = (&summary.group, survey.reports(state)) else {
+            return summary;
+        };
+        let members = &summary.members;
+        let has_target =
+            |it: &&MemberSummary| it.row.is_some_and(|row| row.revision == group.target);
+        let desired = workload.map_or(members.len(), |it| it.replicas);
+        summary.progress = Some(Progress {
+            desired,
+            available: members.iter().filter(|it| it.available).count(),
+            updated: members.iter().filter(has_target).count(),
+        });
+        let needs_peers = |it: &MemberSummary| reports.get(&it.id).is_some_and(|it| it.needs_peers);
+        if state.limit.is_exceeded_by(desired) && members.iter().any(needs_peers) {
+            summary.problems.push(Problem::TooManyMembers(desired));
+        }
+
+        // A terminating Pod that still has a report may have been evicted because the edit disconnected it.
+        let (mut has_verified, mut unverified) = (false, Vec::new());
+        for peer in &survey.peers {
+            match reports
+                .get(&peer.id)
+                .filter(|it| it.row.revision == group.target)
+            {
+                Some(report) if report.is_verified && peer.is_available() => has_verified = true,
+                Some(report) if report.row.exit_fails || report.row.slot.is_some() => {
+                    unverified.push(peer.name.clone());
+                }
+                _ => {}
+            }
+        }
+        unverified.sort();
+        let is_trial = matches!(group.stage, Stage::Canary | Stage::Repairing) && has_verified;
+        let broken = members
+            .iter()
+            .filter(|it| it.row.is_some_and(|row| row.outcome == Outcome::Broken));
+        let broken: Vec<_> = broken.map(|it| it.name.clone()).collect();
+        summary.waiting = match summary.waiting.take() {
+            wait @ Some(Wait::Update(..) | Wait::Undone | Wait::Drain(..) | Wait::Rollback(_)) => {
+                wait
+            }
+            Some(_) if !broken.is_empty() => Some(Wait::Secret(broken)),
+            Some(_) if is_trial && !unverified.is_empty() => Some(Wait::Trial(unverified)),
+            Some(Wait::Newcomers(pods)) => Some(Wait::Reports(pods)),
+            wait => wait,
+        };
+        summary
+    }
+
+    /// Describes a large group as one of its members knows it. `own` and `row` describe that member.
+    pub(crate) fn of_overview(
+        group: &Group,
+        overview: &Overview,
+        own: Option<&Peer>,
+        row: Option<Row>,
+    ) -> Summary {
+        let member = own.filter(|it| !it.terminating).map(|own| MemberSummary {
+            name: own.name.clone(),
+            id: own.id,
+            available: own.serving,
+            row,
+        });
+        let waiting = match (overview.workload.update, group.phase()) {
+            (Some(update), _) => Some(Wait::Update(update, Vec::new())),
+            (None, RolloutPhase::Progressing) if group.is_undone(&overview.workload) => {
+                Some(Wait::Undone)
+            }
+            _ if overview.is_harmed => Some(Wait::Secret(Vec::new())),
+            (None, RolloutPhase::Progressing) => Some(Wait::Waves(overview.progress)),
+            (None, RolloutPhase::Failed) if overview.progress.updated > 0 => {
+                Some(Wait::Waves(overview.progress))
+            }
+            (None, _) => None,
+        };
+        Summary {
+            group: Some(group.clone()),
+            members: member.into_iter().collect(),
+            progress: Some(overview.progress),
+            waiting,
+            problems: Vec::new(),
+            is_scaled_to_zero: false,
         }
     }
 
@@ -380,6 +509,7 @@ impl Summary {
         let Some(group) = group else {
             return Verdict::Progressing;
         };
+        let available = available_ids(&self.members);
         let pods = |matches: &dyn Fn(PodId, Row) -> bool| -> Vec<String> {
             let members = self
                 .members
@@ -392,7 +522,7 @@ impl Summary {
                 && row.revision == latest
                 && row.load != Load::Pending
         });
-        if group.lacks_leader(latest, |id| is_available(&self.members, id))
+        if group.lacks_leader(latest, |id| available.contains(&id))
             && failed.len() >= FAILED_PROMOTIONS.min(self.members.len())
         {
             return Verdict::NoLeader(failed);
@@ -404,8 +534,7 @@ impl Summary {
             return Verdict::Rejected { pod, rejection };
         }
         // Until the rollout has ended, a row can describe the files that an edit or a Secret is about to fix.
-        let failing =
-            pods(&|id, row| row.check == CheckResult::Failed && is_available(&self.members, id));
+        let failing = pods(&|id, row| row.check == CheckResult::Failed && available.contains(&id));
         if let (None, Some(pod)) = (&self.waiting, failing.first()) {
             return Verdict::FailedCheck(pod.clone());
         }
@@ -442,8 +571,9 @@ pub(crate) fn annotated_phase(state: &RolloutState) -> Option<RolloutPhase> {
     )
 }
 
-fn is_available(members: &[MemberSummary], id: PodId) -> bool {
-    members.iter().any(|it| it.id == id && it.available)
+fn available_ids(members: &[MemberSummary]) -> BTreeSet<PodId> {
+    let available = members.iter().filter(|it| it.available);
+    available.map(|it| it.id).collect()
 }
 
 /// Returns the evidence of the available members if the rollout has ended, and that evidence is not enough.
@@ -451,8 +581,9 @@ fn missing_evidence(group: &Group, members: &[MemberSummary]) -> Option<Evidence
     if group.stage != Stage::Unconfirmed {
         return None;
     }
+    let available = available_ids(members);
     group
-        .evidence(group.target, |id| is_available(members, id))
+        .evidence(group.target, |id| available.contains(&id))
         .filter(|evidence| !evidence.is_enough())
 }
 
@@ -495,7 +626,7 @@ fn wait(
         }
         return (!holders.is_empty()).then_some(Wait::Slots(holders));
     }
-    if !holders.is_empty() && holders.iter().all(|name| unavailable.contains(name)) {
+    if !holders.is_empty() && (holders.iter()).all(|name| unavailable.binary_search(name).is_ok()) {
         return Some(Wait::Health(holders));
     }
     if !holders.is_empty() {
@@ -506,7 +637,7 @@ fn wait(
     {
         return Some(Wait::Canary(canary.name.clone()));
     }
-    let available = members.len() - unavailable.len();
+    let (available, serving) = (members.len() - unavailable.len(), available_ids(members));
     let pending = names(&|member| member.available && outcome(member) == Some(Outcome::Pending));
     let behind = names(&|member| member.available && has_target(member) == Some(false));
     let newcomers = names(&|member| member.available && member.row.is_none());
@@ -538,7 +669,7 @@ fn wait(
         Some(Wait::Load(pending))
     } else if !outdated.is_empty() {
         Some(Wait::Inputs(outdated))
-    } else if group.lacks_leader(group.target, |id| is_available(members, id)) {
+    } else if group.lacks_leader(group.target, |id| serving.contains(&id)) {
         Some(Wait::Leader)
     } else if group.phase() == RolloutPhase::Progressing || is_completing {
         Some(Wait::Completion)
@@ -557,12 +688,9 @@ fn will_follow_template(group: &Group, workload: &Workload) -> bool {
         && (group.rows.is_empty() || rows.any(|row| row.template.is_some()))
 }
 
-/// Returns the problems of a group with this many desired Pods.
-pub(crate) fn problems(group: Option<&Group>, desired: usize) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    if desired > MAX_MEMBERS {
-        problems.push(Problem::TooManyMembers(desired));
-    }
+/// Returns the problems of a group. `excess` is its number of desired Pods, if that is too high for its mode.
+pub(crate) fn problems(group: Option<&Group>, excess: Option<usize>) -> Vec<Problem> {
+    let mut problems = Vec::from_iter(excess.map(Problem::TooManyMembers));
     let Some(group) = group else {
         return problems;
     };

@@ -18,7 +18,8 @@ pub enum Owner {
 }
 
 /// The facts about a workload that a rollout depends on.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Workload {
     /// The kind and the name.
     pub reference: WorkloadRef,
@@ -30,6 +31,7 @@ pub struct Workload {
     pub min_ready: Duration,
     /// The number of Pods with the current template, if the status is current and also counts terminating Pods. That of
     /// a Deployment does not.
+    #[serde(skip)]
     pub updated_replicas: Option<usize>,
     /// `Some` while the status may be older than the template, or counts Pods of another template. Decisions use
     /// [`Workload::unfinished_update`].
@@ -71,7 +73,7 @@ impl Workload {
 }
 
 /// The state of a workload's unfinished update.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 pub enum Update {
     /// The controller is replacing the Pods.
     #[display("is in progress")]

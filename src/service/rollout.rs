@@ -298,6 +298,7 @@ impl Rollout {
         let (stability_window, timeout) = configuration.verification_times(facts);
         let config = MemberConfig {
             id: PodId::of(&state.pod.member_id()),
+            long_id: PodId::long(&state.pod.member_id()),
             name: state.pod.name.clone(),
             config_maps: names,
             settings: protocol::RolloutSettings {
@@ -380,6 +381,9 @@ impl Rollout {
             leader: facts.leadership.leader_term().is_some(),
             promotion: facts.leadership.promotion(facts.program),
             terminating: facts.observed.termination.is_some(),
+            is_ready: false,
+            // The service always watches its peers, which keeps its group from becoming large.
+            needs_peers: true,
         }
     }
 

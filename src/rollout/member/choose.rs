@@ -112,7 +112,7 @@ impl Member {
                 None => Some((Choice::Follow, written)),
             };
         }
-        if *self.client.watch() == Watch::Starting {
+        if self.is_uninformed() {
             return None;
         }
         // 1: a program that has never been healthy needs no slot.
@@ -276,7 +276,7 @@ impl Member {
         let is_live = *self.client.watch() == Watch::Live;
         let is_edit = self.group().is_some_and(|group| group.stable != latest);
         let awaits_workload = self.owner.is_none() && now < self.workload_timeout_at();
-        if *self.client.watch() == Watch::Starting || (is_live && is_edit && awaits_workload) {
+        if self.is_uninformed() || (is_live && is_edit && awaits_workload) {
             return None;
         }
         if self.starts_with_stable(latest) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::slot::facts::Facts;
 use super::slot::{SlotDecision, Take};
 use super::timer::is_due;
 use super::turn::Turn;
@@ -26,8 +27,8 @@ impl Member {
         let is_member = is_listed && !self.local.terminating;
         let is_vacant =
             self.group().is_none() && group.as_ref().is_none_or(|it| it.rows.is_empty());
-        if is_vacant && is_member {
-            group = self.new_group().or(group);
+        if is_vacant && is_member && !self.is_oversized() {
+            group = self.initial_group().or(group);
         }
         if let Some(group) = &mut group
             && group.config_maps == self.config.config_maps
@@ -35,7 +36,8 @@ impl Member {
             self.record_failure(group, &mut events);
             if is_member {
                 self.advance(group, &mut events, now);
-                store = self.store_copy(group);
+                let attempted = self.attempt_spec().map(|it| &it.config_maps);
+                store = group.store_copy(attempted.into_iter().chain(self.own_copy()));
             }
         }
         if group == state.group {
@@ -68,10 +70,10 @@ impl Member {
         }
     }
 
-    fn new_group(&self) -> Option<Group> {
+    /// Returns the group that this member would begin, if it has worked.
+    pub(super) fn initial_group(&self) -> Option<Group> {
         let stable = self.own_copy()?.id();
-        let is_possible = self.history > ContainerHistory::New && !self.is_oversized();
-        is_possible.then(|| Group {
+        (self.history > ContainerHistory::New).then(|| Group {
             workload: None,
             template: None,
             released_revision: None,
@@ -93,7 +95,7 @@ impl Member {
         })
     }
 
-    fn record_failure(&self, group: &mut Group, events: &mut Vec<Event>) {
+    pub(super) fn record_failure(&self, group: &mut Group, events: &mut Vec<Event>) {
         let Some((revision, failure)) = &self.failed else {
             return;
         };
@@ -118,7 +120,12 @@ impl Member {
         {
             has_begun |= group.propose(latest, |id| self.roster.is_available(id));
         }
-        self.record_release(group, now);
+        // The template that belongs to the edit may not have arrived before then.
+        if let Some(workload) = self.workload()
+            && self.edit_due_at() <= now
+        {
+            group.record_release(workload);
+        }
         self.skip_canary(group, now);
         self.report_result(group, now);
         self.update_row(group, now);
@@ -157,35 +164,7 @@ impl Member {
         if self.is_workload_updating() || (is_starting && group.failure().is_some()) {
             return false;
         }
-        let previous = group.template.replace(workload.template);
-        if previous.is_none_or(|it| it == workload.template) {
-            return false;
-        }
-        group.released_revision = self.latest();
-        if group.stage == Stage::Promoted {
-            return false;
-        }
-        let had_failed = group.failure().is_some();
-        group.begin();
-        had_failed
-    }
-
-    /// Records that the target belongs to a new Pod template, if no member has tried it with the previous one.
-    fn record_release(&self, group: &mut Group, now: Duration) {
-        let Some(workload) = self.workload() else {
-            return;
-        };
-        // The template that belongs to the edit may not have arrived yet.
-        if now < self.edit_due_at() {
-            return;
-        }
-        let is_new_template = group.workload.as_ref() == Some(&workload.reference)
-            && group
-                .stable_template
-                .is_some_and(|it| it.id != workload.template);
-        if is_new_template && group.stage == Stage::Canary && group.canary.is_none() {
-            group.is_release = true;
-        }
+        group.adopt_template(workload.template, self.latest())
     }
 
     /// Lets all members take a revert. The delay of an edit also lets them report a Secret of the same release.
@@ -199,7 +178,7 @@ impl Member {
     }
 
     /// Records that the target works on this member.
-    fn report_result(&self, group: &mut Group, now: Duration) {
+    pub(super) fn report_result(&self, group: &mut Group, now: Duration) {
         let Some(attempt) = self.state.attempt() else {
             return;
         };
@@ -233,24 +212,43 @@ impl Member {
 
     /// Joins the group, and takes, keeps or frees this member's slot.
     fn update_row(&self, group: &mut Group, now: Duration) {
-        let (me, Some(attempt)) = (self.config.id, self.state.attempt()) else {
-            return;
-        };
-        let old = group.rows.get(&me).copied();
+        let me = self.config.id;
         let (facts, turn) = (self.facts_for_write(group), self.turn(group, now));
         let decision = self.disruption.decide(&facts, &self.room(group), turn, now);
-        let revision = match decision {
-            SlotDecision::Take(_, Take::Revision(revision)) => {
-                if turn.is_some_and(Turn::is_canary) {
-                    group.canary = Some(Canary {
-                        pod: me,
-                        was_down: self.current_health().is_down(),
-                    });
-                }
-                revision
+        let Some(row) = self.next_row(group, decision, &facts, now) else {
+            return;
+        };
+        group.rows.insert(me, row);
+        let takes_turn = matches!(decision, SlotDecision::Take(_, Take::Revision(_)));
+        if takes_turn && turn.is_some_and(Turn::is_canary) {
+            group.canary = Some(Canary {
+                pod: me,
+                was_down: self.current_health().is_down(),
+            });
+        }
+        // The canary has withdrawn the edit, or has returned from a previous one.
+        if row.is_fallback && group.failure().is_none() && self.is_canary(group) {
+            group.canary = None;
+            if group.stage == Stage::Repairing {
+                group.stage = Stage::Canary;
             }
+        }
+    }
+
+    /// Returns this member's row after a decision about its slot, or `None` if the member does not join yet.
+    pub(super) fn next_row(
+        &self,
+        group: &Group,
+        decision: SlotDecision,
+        facts: &Facts,
+        now: Duration,
+    ) -> Option<Row> {
+        let attempt = self.state.attempt()?;
+        let old = group.rows.get(&self.config.id).copied();
+        let revision = match decision {
+            SlotDecision::Take(_, Take::Revision(revision)) => revision,
             // A member joins when it has been healthy, or for a retry.
-            _ if old.is_none() && self.history == ContainerHistory::New => return,
+            _ if old.is_none() && self.history == ContainerHistory::New => return None,
             _ => self.row_revision(attempt),
         };
         let is_unconfirmed = group.stage == Stage::Unconfirmed && revision == group.target;
@@ -260,7 +258,7 @@ impl Member {
         } else {
             self.current_health() == PriorHealth::Working
         };
-        let outcome = if self.disruption.is_broken_by_secret(&facts) {
+        let outcome = if self.disruption.is_broken_by_secret(facts) {
             Outcome::Broken
         } else if revision != attempt.revision() || !attempt.has_worked() {
             Outcome::Pending
@@ -280,7 +278,7 @@ impl Member {
         };
         // The kubelet can stop a container whose program has closed its ports, before any program has run the edit.
         let awaits_start = drain.is_some() && attempt.in_use_since.is_none();
-        let row = Row {
+        Some(Row {
             revision,
             slot: decision.slot(),
             drain,
@@ -299,15 +297,7 @@ impl Member {
             template: self.template,
             template_hash: self.config.template_hash,
             settings: self.config.settings,
-        };
-        group.rows.insert(me, row);
-        // The canary has withdrawn the edit, or has returned from a previous one.
-        if is_fallback && group.failure().is_none() && self.is_canary(group) {
-            group.canary = None;
-            if group.stage == Stage::Repairing {
-                group.stage = Stage::Canary;
-            }
-        }
+        })
     }
 
     /// Returns the attempted revision, unless it was rejected and the program still has the previous files.

@@ -10,6 +10,10 @@ use crate::{
     Promotion, Rejection, Role, Row, SecretsId,
 };
 
+fn has_same_load(a: Row, b: Row) -> bool {
+    (a.load, a.secrets) == (b.load, b.secrets)
+}
+
 impl Member {
     /// Returns the evidence for the attempted revision, from the results of the service, the Pod and the group.
     pub(super) fn evidence(&self, revision: ConfigMapRevisionId) -> Option<Evidence> {
@@ -60,25 +64,39 @@ impl Member {
         group
             .rejection
             .take_if(|(pod, _)| !group.rows.get(pod).is_some_and(is_rejected));
-        let Some(row) = group
-            .rows
-            .get(&self.config.id)
-            .filter(|row| is_rejected(row))
-        else {
+        let Some(row) = group.rows.get(&self.config.id) else {
             return;
         };
-        let is_known = self
-            .row()
-            .is_some_and(|old| (old.load, old.secrets) == (row.load, row.secrets));
+        let is_known = self.row().is_some_and(|old| has_same_load(*old, *row));
         if is_known && group.rejection.is_some() {
             return;
+        }
+        if let Some(rejection) = self.rejection_of(*row, None) {
+            group.rejection = Some((self.config.id, rejection));
+        }
+    }
+
+    /// Returns the reason if this row has [`Load::Rejected`]. `old` is a previous row with its reason, which is kept
+    /// while it applies.
+    pub(super) fn rejection_of(
+        &self,
+        row: Row,
+        old: Option<(Row, Option<&Rejection>)>,
+    ) -> Option<Rejection> {
+        if !matches!(row.load, Load::Rejected(_)) {
+            return None;
+        }
+        if let Some((old, Some(rejection))) = old
+            && has_same_load(old, row)
+        {
+            return Some(rejection.clone());
         }
         let mut rejection = self.local.rejection.clone().unwrap_or_else(|| Rejection {
             reason: self.harm(),
             is_final: true,
         });
         rejection.reason = super::fail::shorten(&rejection.reason);
-        group.rejection = Some((self.config.id, rejection));
+        Some(rejection)
     }
 
     /// Records this member's warnings about the target. Members can disagree, so each replaces the warnings of another

@@ -20,12 +20,25 @@ const LARGE_GROUP_LEADER_DELAY: Duration = Duration::from_secs(5);
 impl Member {
     /// Returns the request to send now.
     pub(super) fn schedule(&mut self, now: Duration) -> Option<Request> {
-        if !self.client.prepare(now) {
+        if self.awaits_large_response() || !self.client.prepare(now) {
             return None;
         }
-        let (reads, write, urgency) = (self.needed_reads(), self.plan(now), self.urgency());
-        self.client
-            .schedule(self.config.id, reads, write, urgency, now)
+        let (reads, write, urgency) = if self.has_peers {
+            let write = self.plan(now).or_else(|| self.enlarge(now));
+            (self.needed_reads(), write, self.urgency())
+        } else {
+            if self.is_report_current(now) {
+                self.track_concerns();
+            }
+            let (write, urgency) = self.plan_without_peers(now).unzip();
+            let urgency = urgency.unwrap_or(Urgency::After(Duration::ZERO));
+            (self.reads_without_peers(), write, urgency)
+        };
+        let request = (self.client).schedule(self.config.id, reads, write, urgency, now);
+        if let Some(Request::Write(_)) = request {
+            self.forget_planned_write();
+        }
+        request.or_else(|| self.schedule_large(now))
     }
 
     /// Returns how many of the matching peers go before this member: followers by descending name, then the leader.

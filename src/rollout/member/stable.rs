@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use super::Member;
 use super::timer::is_due;
-use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, Evidence, Group, Load, MAX_STORED_BYTES,
-    StableTemplate, Stage,
-};
+use crate::{ConfigMapRevisionId, Evidence, Group, Load, StableTemplate, Stage};
 
 impl Member {
     /// Records since when every available member has had the target.
@@ -125,20 +122,5 @@ impl Member {
         if works && let Some(context) = group.context() {
             group.stable_context = Some(context);
         }
-    }
-
-    /// Returns the stable revision and records its size, if it is not stored yet and fits.
-    pub(super) fn store_copy(&self, group: &mut Group) -> Option<ConfigMapRevision> {
-        if group.stored_size.is_some() {
-            return None;
-        }
-        let attempted = self.attempt_spec().map(|it| &it.config_maps);
-        let mut copies = attempted.into_iter().chain(self.own_copy());
-        let copy = copies.find(|it| it.id() == group.stable)?;
-        if copy.size() > MAX_STORED_BYTES {
-            return None;
-        }
-        group.stored_size = Some(copy.size());
-        Some(copy.clone())
     }
 }

@@ -127,6 +127,7 @@ pub fn new_pod() -> Fixture {
         member: None,
         config: MemberConfig {
             id: PodId::of(ME),
+            long_id: PodId::long(ME),
             name: ME.into(),
             config_maps: group.config_maps.clone(),
             settings: SETTINGS,
@@ -583,6 +584,14 @@ impl Fixture {
             }
             Request::ConfigMaps => Response::ConfigMaps(Some(self.config_maps.id())),
             Request::Pods => Response::Pods(self.peers.iter().map(|peer| peer.id).collect()),
+            // The Role of a small group does not cover the reports.
+            Request::State
+            | Request::ReadShard(_)
+            | Request::CreateShard(_)
+            | Request::PatchShard(_)
+            | Request::Survey => {
+                return Err(RolloutError::new(ErrorKind::Rejected, "forbidden"));
+            }
             Request::StoredCopy(id) => {
                 Response::StoredCopy(version, Ok(Revision::of(id).content()))
             }

@@ -173,7 +173,7 @@ impl Member {
             can_fail_target: self.can_fail_target(),
             is_suspect: self.is_suspect(),
             slot: row.and_then(|row| row.slot),
-            has_released: self.client.has_released(),
+            has_released: self.has_released(),
             row_revision: row.map(|row| row.revision),
             is_row_broken: row.is_some_and(|row| row.outcome == Outcome::Broken),
             access: self.access(),
@@ -192,6 +192,9 @@ impl Member {
     }
 
     pub(in crate::member) fn room(&self, group: &Group) -> Room {
+        if self.is_large() {
+            return self.held_room(&self.facts());
+        }
         let (me, replicas) = (self.config.id, self.desired_replicas());
         let slots = || self.other_rows(group).filter_map(|row| row.slot);
         let serving = self.roster.peers().iter().filter(|peer| {
@@ -210,13 +213,16 @@ impl Member {
 
     fn access(&self) -> StateAccess {
         let is_foreign = self.client.state().group.is_some() && self.group().is_none();
-        let works = *self.client.watch() == Watch::Live && self.client.error().is_none();
+        let works = *self.client.watch() == Watch::Live && self.request_error().is_none();
         if works && !is_foreign && !self.is_oversized() {
             return StateAccess::Usable;
         }
-        StateAccess::Unusable {
-            rank: self.rank(|_| true),
-        }
+        let rank = if self.has_peers || self.is_alone() {
+            self.rank(|_| true)
+        } else {
+            self.rank_without_peers()
+        };
+        StateAccess::Unusable { rank }
     }
 
     fn floor(&self, group: &Group) -> SecretFloor {

@@ -240,6 +240,8 @@ impl World {
                 let config_maps = bytes.and_then(|it| ConfigMapRevision::decode(it, revision));
                 Response::StoredCopy(self.version.to_string(), config_maps)
             }
+            // The Role of a small group does not cover the reports.
+            _ => return Err(error(ErrorKind::Rejected)),
         })
     }
 

@@ -1,0 +1,341 @@
+//! Connects a member to a [large group](crate::large).
+//!
+//! The member's rules read the group, its peers and its workload. A member of a large group watches none of those in
+//! full, so this file gives the rules a *view*: its own row and readiness, and the planner's overview of everything else.
+//!
+//! | Module | Decision |
+//! |---|---|
+//! | `report` | The member's report, and the slot that it takes from a wave. |
+//! | `requests` | When the member sends each request, and its few writes to the state. |
+//! | `role` | When the member becomes the planner. |
+
+mod report;
+mod requests;
+mod role;
+
+use std::time::Duration;
+
+use self::requests::Pacer;
+use self::role::Concern;
+use super::Member;
+use crate::client::{StateWrite, Watch};
+use crate::large::{Planner, PlannerRole, Reporter};
+use crate::{
+    Cause, Group, MemberConfig, Owner, Peer, PodId, RolloutError, RolloutState, Stage, Update,
+    Watches, Waves, Workload, WorkloadRef,
+};
+
+/// The state that a member needs in a large group, or in a group that is about to become large.
+#[derive(Debug)]
+pub struct Large {
+    reporter: Reporter,
+    pacer: Pacer,
+    /// The error of the reporter's last request.
+    error: Option<RolloutError>,
+    /// The group as the member's rules see it. `None` while the group is small.
+    view: Option<Group>,
+    workload: WorkloadWatch,
+    /// The last value of the planner's role, and when the member first observed it.
+    role: Option<(PlannerRole, Duration)>,
+    /// `Some` while this member is the planner.
+    term: Option<Term>,
+    /// Whether the planner's request is in flight. It can outlive the term.
+    awaits_planner_response: bool,
+    /// The member's concerns, each with the term in which it arose.
+    concerns: Vec<(Concern, u64)>,
+    /// When the member last held a slot for a change to its Secrets.
+    loaded_secrets_at: Option<Duration>,
+}
+
+/// One term as the planner.
+#[derive(Debug)]
+struct Term {
+    number: u64,
+    planner: Planner,
+    /// The result of the last survey, and the state that it replaces.
+    write: Option<(RolloutState, StateWrite)>,
+}
+
+/// The member's own watch of the workload. In a large group, every change of a Pod's readiness would reach every member
+/// through it, so it ends as soon as the overview agrees with it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum WorkloadWatch {
+    /// The watch has reported nothing since it was started.
+    Starting,
+    Running(Owner),
+    Stopped {
+        /// The workload that owns this Pod.
+        reference: Option<WorkloadRef>,
+        /// Whether the Pod was already terminating.
+        is_final: bool,
+    },
+}
+
+impl Large {
+    pub fn new(config: &MemberConfig) -> Large {
+        Large {
+            reporter: Reporter::new(config.long_id),
+            pacer: Pacer::default(),
+            error: None,
+            view: None,
+            workload: WorkloadWatch::Starting,
+            role: None,
+            term: None,
+            awaits_planner_response: false,
+            concerns: Vec::new(),
+            loaded_secrets_at: None,
+        }
+    }
+
+    pub fn view(&self) -> Option<&Group> {
+        self.view.as_ref()
+    }
+
+    pub fn error(&self) -> Option<&RolloutError> {
+        self.error.as_ref()
+    }
+
+    pub fn is_planner(&self) -> bool {
+        self.term.is_some()
+    }
+}
+
+/// Returns the ID of the example with this index. No UID begins with `#`.
+fn example_id(index: usize) -> PodId {
+    PodId::of(&format!("#{index}"))
+}
+
+fn peer(id: PodId, serving: bool) -> Peer {
+    Peer {
+        name: String::new(),
+        id,
+        serving,
+        terminating: false,
+    }
+}
+
+impl Member {
+    /// Returns the watches that the member needs. Whenever one becomes necessary again, send its input once it has synced.
+    pub fn watches(&self) -> Watches {
+        // A group that is too large to be small needs its peers only to roll back, if it cannot become large.
+        let is_stuck = self.client.state().group.is_some() && self.cannot_enlarge();
+        Watches {
+            peers: !self.is_large() && (self.has_peers || !self.exceeds_limit() || is_stuck),
+            workload: !matches!(self.large.workload, WorkloadWatch::Stopped { .. }),
+        }
+    }
+
+    pub(super) fn is_large(&self) -> bool {
+        self.client.state().is_large()
+    }
+
+    fn waves(&self) -> Option<&Waves> {
+        Some(self.client.state().large()?.1)
+    }
+
+    /// Returns whether the workload wants more Pods than a small group can have. The additional Pods of a rolling update
+    /// do not count.
+    pub(super) fn exceeds_limit(&self) -> bool {
+        (self.client.state().limit).is_exceeded_by(self.desired_replicas())
+    }
+
+    /// Returns whether something other than time keeps this member from making its group large.
+    pub(super) fn cannot_enlarge(&self) -> bool {
+        self.local.needs_peers
+            || self.workload().is_none()
+            || self.large.error.is_some()
+            || self.client.error().is_some()
+    }
+
+    /// Returns whether the member is still waiting for the facts that its choice of a revision depends on.
+    pub(super) fn is_uninformed(&self) -> bool {
+        let is_live = *self.client.watch() == Watch::Live;
+        let awaits_group = if self.is_large() {
+            self.large.reporter.shard_size().is_none() && self.large.error.is_none()
+        } else {
+            self.group().is_some() && !self.has_peers
+        };
+        *self.client.watch() == Watch::Starting || (is_live && awaits_group)
+    }
+
+    /// Returns whether the member must not use the slot in its row.
+    pub(super) fn has_released(&self) -> bool {
+        if self.is_large() {
+            self.large.reporter.access().is_none()
+        } else {
+            self.client.has_released()
+        }
+    }
+
+    /// Records a report from the member's own watch of the workload.
+    pub(super) fn record_owner(&mut self, owner: Owner) {
+        if self.watches().workload {
+            if let Owner::Known(workload) = &owner {
+                self.template = self.template.or(Some(workload.template));
+            }
+            self.large.workload = WorkloadWatch::Running(owner);
+        }
+    }
+
+    /// Derives the group, the peers and the workload that the member's rules read.
+    pub(super) fn refresh_view(&mut self, now: Duration) {
+        self.large.reporter.observe(self.client.state());
+        self.has_peers &= !self.is_large();
+        self.large.view = self.view();
+        if !self.has_peers && !self.is_alone() {
+            self.roster.set_peers(self.example_peers());
+        }
+        self.follow_workload();
+        self.follow_role(now);
+    }
+
+    fn view(&self) -> Option<Group> {
+        let (stored, waves) = self.client.state().large()?;
+        let (me, long_id) = (self.config.id, self.config.long_id);
+        let mut group = stored.clone();
+        // The rows that the small group has left serve as examples too.
+        for (index, example) in waves.overview.examples.iter().enumerate() {
+            (group.rows).insert(example_id(index), example.row(self.config.settings));
+        }
+        group.rows.retain(|id, row| *id == me || row.slot.is_none());
+        if let Some(report) = self.large.reporter.confirmed() {
+            group.rows.insert(me, report.row);
+        }
+        if let Some(canary) = group.canary.as_mut().filter(|it| it.pod == long_id) {
+            canary.pod = me;
+        }
+        if let Some((pod, _)) = group.rejection.as_mut().filter(|(pod, _)| *pod == long_id) {
+            *pod = me;
+        }
+        // The planner decides whether a Secret has harmed the group, so the floor is either always met or never met.
+        group.secret_floor = match (&group.stage, waves.overview.is_harmed) {
+            (Stage::Promoted, _) => None,
+            (_, true) => Some(usize::MAX),
+            (_, false) => Some(0),
+        };
+        Some(group)
+    }
+
+    /// Returns this Pod, and a peer for each example and for the canary.
+    fn example_peers(&self) -> Vec<Peer> {
+        let me = self.config.id;
+        let mut peers = vec![Peer {
+            name: self.config.name.clone(),
+            terminating: self.local.terminating,
+            ..peer(me, self.local.is_ready)
+        }];
+        if let Some(group) = &self.large.view {
+            let others = group.rows.keys().filter(|id| **id != me);
+            peers.extend(others.map(|id| peer(*id, true)));
+            let canary = group.canary.filter(|it| it.pod != me);
+            peers.extend(canary.map(|it| peer(it.pod, !it.was_down)));
+        }
+        peers
+    }
+
+    /// Starts or stops the member's own watch, and chooses between its result and the overview.
+    fn follow_workload(&mut self) {
+        let Some(waves) = self.waves() else {
+            match &self.large.workload {
+                WorkloadWatch::Starting => {}
+                WorkloadWatch::Running(owner) => self.owner = Some(owner.clone()),
+                WorkloadWatch::Stopped { .. } => self.large.workload = WorkloadWatch::Starting,
+            }
+            return;
+        };
+        let published = waves.overview.workload.clone();
+        let is_vacant = waves.planner == PlannerRole::Vacant;
+        // Without its report, a member can only leave a large group, and must notice when that becomes possible.
+        let is_needed = self.is_report_forbidden();
+        let own = match self.large.workload.clone() {
+            // The first start must know whether this Pod belongs to a release that no planner has seen yet.
+            WorkloadWatch::Starting if self.owner.is_none() => return,
+            WorkloadWatch::Starting => None,
+            WorkloadWatch::Running(Owner::Known(own))
+                if is_needed || self.contradicts_overview(&own) =>
+            {
+                Some(own)
+            }
+            WorkloadWatch::Running(owner) => {
+                self.large.workload = WorkloadWatch::Stopped {
+                    reference: matches!(owner, Owner::Known(_))
+                        .then(|| published.reference.clone()),
+                    is_final: self.local.terminating,
+                };
+                None
+            }
+            WorkloadWatch::Stopped {
+                reference,
+                is_final,
+            } => {
+                // Only the Pods that it deletes can notice that the workload of an idle group has been scaled down.
+                let may_be_scaled = self.local.terminating && is_vacant && !is_final;
+                if reference
+                    .is_some_and(|it| it != published.reference || is_needed || may_be_scaled)
+                {
+                    self.large.workload = WorkloadWatch::Starting;
+                }
+                None
+            }
+        };
+        let workload = match own {
+            // The examples cannot show that an update has ended.
+            Some(own) if own.reference != published.reference => Workload {
+                updated_replicas: None,
+                ..own
+            },
+            Some(own) if own.template != published.template => Workload {
+                update: Some(Update::Progressing),
+                updated_replicas: None,
+                ..own
+            },
+            _ => published,
+        };
+        self.owner = Some(Owner::Known(workload));
+    }
+
+    /// Returns the workload according to the member's own watch, while that is running.
+    fn own_workload(&self) -> Option<&Workload> {
+        match &self.large.workload {
+            WorkloadWatch::Running(Owner::Known(workload)) => Some(workload),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the planner has yet to publish an important change of the workload.
+    fn contradicts_overview(&self, own: &Workload) -> bool {
+        let limit = self.client.state().limit;
+        let essence = |it: &'_ Workload| {
+            (
+                it.reference.clone(),
+                it.template,
+                limit.is_far_above(it.replicas),
+            )
+        };
+        (self.waves()).is_some_and(|waves| essence(own) != essence(&waves.overview.workload))
+    }
+
+    fn is_report_forbidden(&self) -> bool {
+        (self.large.error.as_ref()).is_some_and(|it| it.kind == crate::ErrorKind::Rejected)
+    }
+
+    /// Takes over the row that the previous container has left in a large group.
+    fn inherit_report(&mut self) {
+        self.large.view = self.view();
+        self.inherit_row();
+        // A member does not write only to report that its revision has become stable.
+        if let Some((revision, Cause::Exit)) = self.interrupted
+            && self.has_copy_of(revision)
+        {
+            self.interrupted = None;
+        }
+    }
+
+    /// Returns a rank that replaces the order of the peers. As many members share a rank as the budget allows.
+    pub(super) fn rank_without_peers(&self) -> u32 {
+        let replicas = self.desired_replicas();
+        let budget = self.config.settings.max_unavailable.of(replicas).max(1);
+        let rank = self.config.long_id.lot(0, replicas.div_ceil(budget));
+        u32::try_from(rank).unwrap_or(u32::MAX)
+    }
+}
