@@ -1,7 +1,11 @@
 //! Watches, reads and patches a group's rollout state, and makes the consistent reads that the rollout protocol needs.
 //!
 //! Each read lists by name or label without a `resourceVersion`. The result is therefore never older than the request,
-//! and needs the same permission as the watch.
+//! and needs the same permission as the watch. The reports of a large group are never watched, so they use `get`.
+
+mod shards;
+
+use std::collections::BTreeMap;
 
 use futures::{Stream, StreamExt as _, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -12,7 +16,7 @@ use kube::{Api, Client};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
     ConfigMapRevision, ConfigMapRevisionId, Contents, Patch, Peer, RolloutState, STATE_ANNOTATION,
-    SecretsId, StateError, StoredCopyError, stored_copy_key,
+    SecretsId, StateError, StoredCopyError, WAVES_ANNOTATION, stored_copy_key,
 };
 pub use kubesup_rollout::{ErrorKind, RolloutError};
 use kubesup_settings::names::SERVICE_LABEL;
@@ -45,19 +49,16 @@ pub struct StoredState {
 
 impl StoredState {
     fn new(metadata: &ObjectMeta) -> StoredState {
+        let annotations = metadata.annotations.as_ref();
         StoredState {
             version: metadata.resource_version.clone().unwrap_or_default(),
-            state: RolloutState::parse(annotation(metadata)),
+            state: RolloutState::from_annotations(annotations.unwrap_or(&BTreeMap::new())),
         }
     }
 }
 
-fn annotation(metadata: &ObjectMeta) -> Option<&str> {
-    metadata
-        .annotations
-        .as_ref()?
-        .get(STATE_ANNOTATION)
-        .map(String::as_str)
+fn annotation<'a>(metadata: &'a ObjectMeta, name: &str) -> Option<&'a str> {
+    metadata.annotations.as_ref()?.get(name).map(String::as_str)
 }
 
 /// An update from [`GroupRollout::watch`].
@@ -221,14 +222,21 @@ impl GroupRollout {
 
     /// Reads the members from the EndpointSlices of the peer Service.
     pub async fn read_peers(&self) -> Result<Vec<Peer>, RolloutError> {
-        let (api, service) = (self.api::<EndpointSlice>(), &self.service);
+        let api = self.api::<EndpointSlice>();
+        let (selected, operation) = self.slices_query();
+        let list = call(&operation, ENDPOINT_SLICES.grant(&[]), api.list(&selected)).await?;
+        Ok(kubesup_state::peers(&list.items, &self.service))
+    }
+
+    /// Returns the parameters that select the EndpointSlices of the peer Service, and the operation for an error.
+    fn slices_query(&self) -> (ListParams, String) {
+        let service = &self.service;
         let selected = ListParams::default().labels(&format!("{SERVICE_LABEL}={service}"));
         let operation = format!(
             "read the EndpointSlices of Service {}/{service}",
             self.namespace
         );
-        let list = call(&operation, ENDPOINT_SLICES.grant(&[]), api.list(&selected)).await?;
-        Ok(kubesup_state::peers(&list.items, service))
+        (selected, operation)
     }
 
     /// Sends the patch, and returns the state that it produced.
@@ -257,17 +265,17 @@ impl GroupRollout {
             Err(error) if error.kind == ErrorKind::Missing => return Err(self.missing()),
             other => other?.metadata,
         };
-        let sent = body
-            .pointer("/metadata/annotations")
-            .and_then(|all| all.get(STATE_ANNOTATION)?.as_str());
-        if annotation(&response) != sent || response.resource_version.is_none() {
-            return Err(RolloutError {
-                kind: ErrorKind::Unknown,
-                message: format!(
-                    "cannot {operation}: the response does not match the request; check the API server, its \
-                     admission webhooks and any proxies in front of it"
-                ),
-            });
+        // A merge patch keeps an annotation that it omits, and removes one that is null.
+        let is_written = |name: &str| {
+            let sent = body.pointer("/metadata/annotations");
+            let sent = sent.and_then(|all| all.get(name));
+            sent.is_none_or(|sent| annotation(&response, name) == sent.as_str())
+        };
+        if !is_written(STATE_ANNOTATION)
+            || !is_written(WAVES_ANNOTATION)
+            || response.resource_version.is_none()
+        {
+            return Err(unconfirmed(&operation));
         }
         Ok(StoredState::new(&response))
     }
@@ -312,14 +320,25 @@ impl GroupRollout {
     }
 }
 
-/// Hashes or encodes ConfigMaps on another thread, because the duration depends on their size.
+/// Returns the error for a successful response that does not show the requested object or change.
+fn unconfirmed(operation: &str) -> RolloutError {
+    RolloutError {
+        kind: ErrorKind::Unknown,
+        message: format!(
+            "cannot {operation}: the response does not match the request; check the API server, its admission \
+             webhooks and any proxies in front of it"
+        ),
+    }
+}
+
+/// Hashes, encodes or parses objects on another thread, because the duration depends on their size.
 async fn compute<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, RolloutError> {
     let result = Blocking::spawn_or_run("rollout", work).wait().await;
     result.and_then(Result::ok).ok_or_else(|| RolloutError {
         kind: ErrorKind::Unknown,
-        message: "internal error: processing a stored copy panicked; please report this bug"
+        message: "internal error: processing a rollout request panicked; please report this bug"
             .to_owned(),
     })
 }

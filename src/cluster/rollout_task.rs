@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use kubesup_rollout::{Owner, Request, Response, RolloutWatchUpdate};
+use kubesup_rollout::{Owner, Request, Response, RolloutWatchUpdate, WorkloadRef};
 use kubesup_service::{RolloutEvent, RolloutRequest};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
@@ -64,7 +64,7 @@ pub async fn run(
             }) = requests.recv().await
             {
                 let is_write = matches!(request, Request::Write(_));
-                let response = send(&rollout, request, &config_maps).await;
+                let response = send(&rollout, request, &config_maps, owner.as_ref()).await;
                 let _service_exited = events.send(RolloutEvent::Response(number, response)).await;
                 if is_write {
                     has_written.notify_one();
@@ -143,13 +143,10 @@ async fn send(
     rollout: &GroupRollout,
     request: Request,
     config_maps: &[String],
+    owner: Option<&WorkloadRef>,
 ) -> Result<Response, RolloutError> {
     Ok(match request {
-        Request::Write(patch) => match rollout.patch(&patch).await {
-            Ok(_) => Response::Written,
-            Err(error) if error.kind == ErrorKind::Conflict => Response::Conflict,
-            Err(error) => return Err(error),
-        },
+        Request::Write(patch) => write_response(rollout.patch(&patch).await)?,
         // Without a required ConfigMap, the result differs from the latest revision of every member.
         Request::ConfigMaps => {
             Response::ConfigMaps(Some(rollout.read_config_maps(config_maps).await?.id()))
@@ -158,17 +155,32 @@ async fn send(
             let peers = rollout.read_peers().await?;
             Response::Pods(peers.iter().map(|peer| peer.id).collect())
         }
-        Request::State
-        | Request::ReadShard(_)
-        | Request::CreateShard(_)
-        | Request::PatchShard(_)
-        | Request::Survey => {
-            let message = "cannot use the reports of a large group: they are not supported";
-            return Err(RolloutError::new(ErrorKind::Rejected, message));
-        }
         Request::StoredCopy(revision) => {
             let (version, copy) = rollout.read_stored_copy(revision).await?;
             Response::StoredCopy(version, copy)
         }
+        Request::State => {
+            let state = rollout.read().await?.state.map_err(|error| {
+                let message = format!("cannot read {}: {error}", rollout.object());
+                RolloutError::new(ErrorKind::Rejected, message)
+            })?;
+            Response::State(Box::new(state))
+        }
+        Request::ReadShard(id) => Response::Shard(rollout.read_shard(id).await?),
+        Request::CreateShard(id) => {
+            rollout.create_shard(id).await?;
+            Response::Written
+        }
+        Request::PatchShard(patch) => write_response(rollout.patch_shard(&patch).await)?,
+        Request::Survey => Response::Survey(Box::new(rollout.survey(owner).await?)),
     })
+}
+
+/// Converts the result of a conditional write. A conflict is a normal response.
+fn write_response<T>(result: Result<T, RolloutError>) -> Result<Response, RolloutError> {
+    match result {
+        Ok(_) => Ok(Response::Written),
+        Err(error) if error.kind == ErrorKind::Conflict => Ok(Response::Conflict),
+        Err(error) => Err(error),
+    }
 }

@@ -173,9 +173,13 @@ impl Workloads {
             return object;
         };
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
-        let outdated = ListParams::default().labels(selector);
+        // One Pod is enough, and a large group can have thousands.
+        let outdated = ListParams::default().labels(selector).limit(1);
         let pods = with_timeout(api.list_metadata(&outdated)).await;
-        if pods.is_ok_and(|pods| pods.items.is_empty()) {
+        if let Ok(pods) = pods
+            && pods.items.is_empty()
+            && pods.metadata.continue_.is_none_or(|token| token.is_empty())
+        {
             object.workload.update = None;
         }
         object

@@ -39,7 +39,9 @@ pub use kubesup_election::Progress;
 pub use kubesup_rollout::Blob;
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::Settings;
-pub use members::{DEFAULT_PORT, Members, Names, ServiceMember, by_name, peers, stable_id};
+pub use members::{
+    DEFAULT_PORT, Members, Names, ServiceMember, by_name, peers, peers_with_long_ids, stable_id,
+};
 pub use pod::Container;
 pub use pod::{DEFAULT_GRACE_SECONDS, LocalPod};
 pub use problem::{Problem, Warning, WarningKind, WatchError, WatchErrorKind};

@@ -240,12 +240,26 @@ pub fn join_slices<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) 
 
 /// Returns the rollout's view of the members in a Service's EndpointSlices.
 pub fn peers(slices: &[EndpointSlice], service: &str) -> Vec<Peer> {
+    let members = members_of(slices, service);
+    members.values().map(|member| member.peer()).collect()
+}
+
+/// Returns the same members as [`peers`], with the IDs that a large group uses.
+pub fn peers_with_long_ids(slices: &[EndpointSlice], service: &str) -> Vec<Peer> {
+    let members = members_of(slices, service);
+    let peers = members.values().map(|member| Peer {
+        id: PodId::long(&member.member_id),
+        ..member.peer()
+    });
+    peers.collect()
+}
+
+fn members_of(slices: &[EndpointSlice], service: &str) -> Members {
     let slices: Vec<_> = slices
         .iter()
         .map(|slice| Slice::from_api(slice, service))
         .collect();
-    let members = join_slices(slices.iter(), &LocalPod::default());
-    members.values().map(|member| member.peer()).collect()
+    join_slices(slices.iter(), &LocalPod::default())
 }
 
 /// Returns the members in the order that templates see. A replaced Pod of a StatefulSet keeps its position.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use kubesup_rollout::{WorkloadKind, WorkloadRef};
+use kubesup_rollout::{ShardId, WorkloadKind, WorkloadRef};
 pub use kubesup_settings::lease_name;
 use kubesup_settings::{Bind, ObjectKind, Settings, Topology};
 
@@ -35,6 +35,8 @@ pub enum Feature {
     Bind,
     /// Canary rollouts.
     Rollout,
+    /// Canary rollouts in a large group.
+    LargeGroup,
 }
 
 const fn permission(
@@ -89,6 +91,13 @@ pub const BOUND_LEASES: Permission =
 pub const ROLLOUT_STATE: Permission = permission(Feature::Rollout, "", "configmaps", WATCH);
 /// Update the group's rollout state.
 pub const ROLLOUT_WRITES: Permission = permission(Feature::Rollout, "", "configmaps", &["patch"]);
+/// Read, create and update the ConfigMaps with the reports of a large group.
+pub const ROLLOUT_REPORTS: Permission = permission(
+    Feature::LargeGroup,
+    "",
+    "configmaps",
+    &["get", "create", "patch"],
+);
 
 /// Returns the permission to watch the workload that owns this Pod.
 pub const fn workload(kind: WorkloadKind) -> Permission {
@@ -116,6 +125,7 @@ pub const ALL: &[Permission] = &[
     BOUND_LEASES,
     ROLLOUT_STATE,
     ROLLOUT_WRITES,
+    ROLLOUT_REPORTS,
     workload(WorkloadKind::Deployment),
     workload(WorkloadKind::StatefulSet),
     workload(WorkloadKind::DaemonSet),
@@ -164,6 +174,7 @@ impl fmt::Display for Permission {
             Feature::Leader => ", leader",
             Feature::Bind => ", bind",
             Feature::Rollout => ", rollout",
+            Feature::LargeGroup => ", large",
         };
         let (group, resource, verbs) = (self.group, self.resource, self.verbs.join(","));
         write!(f, "rbac{feature}: {group:?} {resource} {verbs}")
@@ -294,6 +305,15 @@ pub fn stateful_set(name: String) -> Rule {
         STATEFUL_SETS,
         vec![name],
         "reading the replica count for kube.replicas, min-members or the pre-stop hook",
+    )
+}
+
+/// Returns the rule for a group that can be large, given the name of its state object.
+pub fn rollout_reports(state: &str) -> Rule {
+    Rule::required(
+        ROLLOUT_REPORTS,
+        ShardId::all().map(|shard| shard.name(state)).collect(),
+        "reporting each member's progress while the group is large",
     )
 }
 

@@ -17,6 +17,7 @@ fn rbac_command_covers_all_documented_rules() {
         ("rbac, leader:", "/// rbac, leader:"),
         ("rbac, bind:", "/// rbac, bind:"),
         ("rbac, rollout:", "/// rbac, rollout:"),
+        ("rbac, large:", "/// rbac, large:"),
     ];
     for (part, mark) in marks {
         for rule in documented(mark) {

@@ -2,6 +2,7 @@
 
 mod commands;
 mod large_group;
+mod shards;
 mod workload;
 
 use std::collections::BTreeMap;

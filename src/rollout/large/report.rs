@@ -247,6 +247,20 @@ impl ShardPatch {
         (patch, Some(value))
     }
 
+    /// Returns the patch that stores a report with this row, and the value that the member's key then has.
+    #[cfg(feature = "test-support")]
+    pub fn for_tests(member: PodId, previous: Option<&str>, row: Row) -> (ShardPatch, String) {
+        let report = Report::new(Era::new(PodId::long(""), ""), row);
+        let (patch, value) = ShardPatch::of_member(member, previous, Some(&report));
+        (patch, value.unwrap_or_default())
+    }
+
+    /// Returns the patch that removes every report from this version of a shard, if it has any.
+    #[cfg(feature = "test-support")]
+    pub fn clear_for_tests(shard: &Shard) -> Option<ShardPatch> {
+        shard.cleanup(|_| true)
+    }
+
     /// Returns the shard to patch.
     pub fn shard(&self) -> ShardId {
         self.shard
