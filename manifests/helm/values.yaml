@@ -6,6 +6,9 @@
 components:
   # Try each ConfigMap edit on one Pod first, and roll back if it fails. Includes a cluster-scoped admission policy.
   rollout: true
+  # Allow a canary rollout to more than 200 Pods. A DaemonSet and more than 200 replicas imply this, so set it only if
+  # something else scales the workload, such as an autoscaler.
+  largeGroup: false
   leader: false
   roleLabel: false
   events: false

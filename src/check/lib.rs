@@ -43,7 +43,7 @@ pub use startup::{configuration_errors, directory_errors, directory_warnings};
 pub use subject::{Subject, subjects};
 pub use target::{Completeness, Target};
 pub use unlisted::{unlisted_files, unlisted_live_files};
-pub use workload_role::workload_role;
+pub use workload_role::{large_group_role, workload_role};
 
 /// Runs all checks for a container whose settings are valid.
 pub fn check(target: &Target<'_>) -> Vec<Finding> {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use kubesup_render::renderer::Renderer;
 use kubesup_render::restarts;
+use kubesup_render::template::PeerUse;
 use kubesup_rollout::MAX_MEMBERS;
 use kubesup_settings::{
     HealthCheck, Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode, Settings, Topology,
@@ -108,24 +110,46 @@ fn long_drain(target: &Target<'_>) -> Option<Finding> {
     )
 }
 
-/// Warns if the workload or its autoscaler can ask for more Pods than a canary rollout supports.
+/// Warns if the workload or its autoscaler can ask for a large group, whose Pods cannot have the list of their peers.
 fn too_many_members(target: &Target<'_>) -> Option<Finding> {
-    let replicas = target.subject.max_replicas;
-    if usize::try_from(replicas).is_ok_and(|replicas| replicas <= MAX_MEMBERS) {
+    if !target.subject.exceeds_small_group() {
         return None;
     }
+    let (cause, fix) = if target.settings.topology == Topology::Leader {
+        ("the leader topology", "remove kubesup.dev/topology")
+    } else if target.settings.needs_peers() {
+        ("min-members", "remove kubesup.dev/min-members")
+    } else if templates_list_peers(target) {
+        (
+            "a template or a hook",
+            "do not read svc.members, svc.first, svc.me.cfg or kube.endpoints, or an object that contains them",
+        )
+    } else {
+        return None;
+    };
     let text = format!(
-        "the workload can have {replicas} Pods, but no edit is rolled out while it has more than {MAX_MEMBERS}"
+        "the workload can have {} Pods, but {cause} needs the list of peers, so no edit is rolled out while it has \
+         more than {MAX_MEMBERS}",
+        target.subject.max_replicas
     );
     Some(
         Finding::new(Rule::TooManyMembers, text)
             .with_setting(Key::Rollout)
             .with_suggestion(&[
-                "split the workload into smaller ones, each with its own Service",
+                fix,
+                "or split the workload into smaller ones, each with its own Service",
                 "or kubesup.dev/rollout: parallel, with which all Pods apply an edit together",
                 "after that change, replace the Role with the output of kubesup rbac, and stop using kubesup rollout",
             ]),
     )
+}
+
+/// Returns whether one of the known templates or hooks reads the list of peers.
+fn templates_list_peers(target: &Target<'_>) -> bool {
+    let (Some(state), Some(base)) = (&target.observed.state, target.base) else {
+        return false;
+    };
+    Renderer::default().peer_use(state, base, target.settings) == Some(PeerUse::Members)
 }
 
 /// Warns if the replicas cannot see each other, which they need to take turns.

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kubesup_manifests::Document;
+use kubesup_rollout::MAX_MEMBERS;
 use kubesup_settings::keys::{ANNOTATION_PREFIX, ENVIRONMENT_PREFIX};
 use kubesup_settings::names::DEFAULT_CONTAINER;
 use kubesup_state::pod::containers;
@@ -44,6 +45,11 @@ impl Subject {
             has_surge: false,
             max_replicas: 0,
         }
+    }
+
+    /// Returns whether the workload or its autoscaler specifies enough Pods for a large group.
+    pub fn exceeds_small_group(&self) -> bool {
+        !usize::try_from(self.max_replicas).is_ok_and(|replicas| replicas <= MAX_MEMBERS)
     }
 
     /// Returns the container spec.
@@ -270,7 +276,10 @@ fn max_replicas(workload: &Document, manifests: &Manifests) -> u64 {
     let autoscaled = manifests
         .objects()
         .filter(|(_, other)| other.text("/spec/scaleTargetRef/name") == name)
-        .filter_map(|(_, autoscaler)| count(autoscaler, "/spec/maxReplicas"));
+        // The second field belongs to KEDA's `ScaledObject`.
+        .filter_map(|(_, it)| {
+            count(it, "/spec/maxReplicas").or(count(it, "/spec/maxReplicaCount"))
+        });
     let counts = autoscaled.chain(count(workload, "/spec/replicas"));
     counts.max().unwrap_or_default()
 }

@@ -1,13 +1,14 @@
-//! Finds a Role that lets the Pods take part in a canary rollout, but not read their own workload.
+//! Finds a Role that lets the Pods take part in a canary rollout, but not read their own workload or form a large
+//! group.
 
 use kubesup_manifests::Document;
-use kubesup_rollout::WorkloadKind;
+use kubesup_rollout::{MAX_MEMBERS, WorkloadKind};
 use kubesup_settings::Settings;
 use serde_json::Value;
 
 use crate::finding::Finding;
 use crate::manifests::Manifests;
-use crate::rbac;
+use crate::rbac::{self, Permission};
 use crate::rule::Rule;
 use crate::subject::Subject;
 
@@ -26,24 +27,14 @@ pub fn workload_role(
     let permission =
         rbac::workload(serde_json::from_value::<WorkloadKind>(workload.kind().into()).ok()?);
     let name = workload.text("/metadata/name")?;
-    let prefix = format!("Role {}/", subject.pod.metadata.namespace.as_deref()?);
-    let mut roles = manifests
-        .objects()
-        .filter(|(object, it)| object.starts_with(&prefix) || it.kind() == "ClusterRole")
-        .collect::<Vec<_>>()
-        .into_iter();
-    let is_granted = |rule: &Value| {
-        let covers = |field, value| lists(rule, field, value) || lists(rule, field, "*");
-        let names = rule.get("resourceNames").and_then(Value::as_array);
-        covers("apiGroups", permission.group)
-            && covers("resources", permission.resource)
-            && (names.is_none_or(Vec::is_empty) || lists(rule, "resourceNames", name))
-    };
-    if roles.clone().any(|(_, role)| rules(role).any(is_granted)) {
+    let roles = Roles::of(subject, manifests)?;
+    if roles
+        .rules()
+        .any(|rule| covers_object(rule, permission, name))
+    {
         return None;
     }
-    let (role, _) =
-        roles.find(|(_, it)| rules(it).any(|rule| lists(rule, "resourceNames", &state)))?;
+    let role = roles.naming(&state)?;
     let text = format!(
         "the Role does not let the Pods read {}, so an edit does not wait for a rolling update",
         subject.object
@@ -53,6 +44,88 @@ pub fn workload_role(
             .with_object(role)
             .with_suggestion(&[permission.grant(&[name.to_owned()])]),
     )
+}
+
+/// Reports that the Role for the rollout state lacks the permission for a large group, if the group can be large.
+///
+/// The size of a DaemonSet is unknown, and a small one does not need the permission. Its finding is only a note.
+pub fn large_group_role(
+    subject: &Subject,
+    settings: &Settings,
+    manifests: &Manifests,
+) -> Option<Finding> {
+    let state = settings.rollout_state_name()?;
+    let (rule, text) = if subject.exceeds_small_group() {
+        let text = format!(
+            "{} can have {} Pods, but with this Role, no edit is rolled out to more than {MAX_MEMBERS}",
+            subject.object, subject.max_replicas
+        );
+        (Rule::LargeGroupRole, text)
+    } else if manifests.find(&subject.object)?.kind() == "DaemonSet" {
+        let text = format!(
+            "the number of nodes of {} is unknown; with this Role, no edit is rolled out to more than {MAX_MEMBERS}",
+            subject.object
+        );
+        (Rule::NotChecked, text)
+    } else {
+        return None;
+    };
+    let roles = Roles::of(subject, manifests)?;
+    let rbac::Rule {
+        permission, names, ..
+    } = rbac::rollout_reports(&state);
+    let is_granted = |name: &str, verb: &str| {
+        let mut rules = roles.rules();
+        rules.any(|rule| covers_object(rule, permission, name) && covers(rule, "verbs", verb))
+    };
+    let mut names = names.iter();
+    if names.all(|name| permission.verbs.iter().all(|verb| is_granted(name, verb))) {
+        return None;
+    }
+    let fix = [
+        "replace the Role with the output of kubesup rbac --large-group",
+        "or, with kubesup's chart or kustomize base, add the large-group component",
+    ];
+    let finding = Finding::new(rule, text).with_object(roles.naming(&state)?);
+    Some(finding.with_suggestion(&fix))
+}
+
+/// The Roles in a Pod's namespace and the `ClusterRole`s, with their names.
+struct Roles<'a>(Vec<(&'a String, &'a Document)>);
+
+impl<'a> Roles<'a> {
+    fn of(subject: &Subject, manifests: &'a Manifests) -> Option<Roles<'a>> {
+        let prefix = format!("Role {}/", subject.pod.metadata.namespace.as_deref()?);
+        let roles = manifests
+            .objects()
+            .filter(|(object, it)| object.starts_with(&prefix) || it.kind() == "ClusterRole");
+        Some(Roles(roles.collect()))
+    }
+
+    fn rules(&self) -> impl Iterator<Item = &Value> {
+        self.0.iter().flat_map(|(_, role)| rules(role))
+    }
+
+    /// Returns the name of the first Role that has a rule for the object with this name.
+    fn naming(&self, name: &str) -> Option<&str> {
+        let mut roles = self.0.iter();
+        let (role, _) =
+            roles.find(|(_, it)| rules(it).any(|rule| lists(rule, "resourceNames", name)))?;
+        Some(role)
+    }
+}
+
+/// Returns whether a rule applies to the permission's resource with this name. Ignores the verbs.
+fn covers_object(rule: &Value, permission: Permission, name: &str) -> bool {
+    let names = rule.get("resourceNames").and_then(Value::as_array);
+    covers(rule, "apiGroups", permission.group)
+        && covers(rule, "resources", permission.resource)
+        && (names.is_none_or(Vec::is_empty) || lists(rule, "resourceNames", name))
+}
+
+/// Returns whether a list in a rule has this value or a wildcard.
+fn covers(rule: &Value, field: &str, value: &str) -> bool {
+    lists(rule, field, value) || lists(rule, field, "*")
 }
 
 fn rules(role: &Document) -> impl Iterator<Item = &Value> {

@@ -224,3 +224,58 @@ fn only_role_label_needs_cluster_scoped_objects() {
         "Role RoleBinding ServiceAccount ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding ConfigMap"
     );
 }
+
+#[test]
+fn only_groups_that_can_be_large_get_reports() {
+    let autoscaler = |kind: &str, field: &str| {
+        format!(
+            "---\n{{{kind}, metadata: {{name: demo}}, spec: {{scaleTargetRef: {{kind: Deployment, name: demo}}, {field}}}}}"
+        )
+    };
+    let hpa = "apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler";
+    let keda = "apiVersion: keda.sh/v1alpha1, kind: ScaledObject";
+    let reports = |kind: &str, spec: &str, rollout: &str, more: &str, flags: &[&str]| {
+        let manifests = format!(
+            "apiVersion: apps/v1
+kind: {kind}
+metadata: {{name: demo}}
+spec:
+  {spec}
+  template:
+    metadata:
+      annotations: {{kubesup.dev/service: demo, kubesup.dev/rollout: {rollout}}}
+    spec: {{serviceAccountName: demo, containers: [{{name: demo, image: demo}}]}}
+{more}"
+        );
+        let outcome = command_with_stdin(&[&["rbac", "-f", "-"], flags].concat(), &[], &manifests);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        let role = serde_yaml::Deserializer::from_str(&outcome.stdout).next();
+        let role = Value::deserialize(role.expect("a Role")).expect("YAML");
+        let mut rules = role["rules"].as_array().expect("rules").iter();
+        let rule = rules.find(|rule| rule["verbs"] == json!(["get", "create", "patch"]));
+        rule.map(|rule| rule["resourceNames"].clone())
+    };
+    let names = (0..32).map(|shard| format!("kubesup.demo.default.rollout.{shard:02}"));
+    let granted = Some(names.collect::<Value>());
+    let deployment = |spec: &str, more: &str| reports("Deployment", spec, "canary", more, &[]);
+    assert_eq!(deployment("replicas: 200", ""), None);
+    assert_eq!(deployment("replicas: 201", ""), granted);
+    assert_eq!(deployment("", &autoscaler(hpa, "maxReplicas: 200")), None);
+    assert_eq!(
+        deployment("", &autoscaler(hpa, "maxReplicas: 201")),
+        granted
+    );
+    assert_eq!(
+        deployment("", &autoscaler(keda, "maxReplicaCount: 201")),
+        granted
+    );
+    assert_eq!(
+        reports("Deployment", "", "canary", "", &["--large-group"]),
+        granted
+    );
+    assert_eq!(reports("DaemonSet", "", "canary", "", &[]), granted);
+    assert_eq!(
+        reports("DaemonSet", "", "parallel", "", &["--large-group"]),
+        None
+    );
+}

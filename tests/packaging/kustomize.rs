@@ -439,6 +439,53 @@ fn release_name_is_reusable_across_namespaces() {
 }
 
 #[test]
+#[ignore = "needs kubectl and helm: run make test"]
+fn chart_and_component_grant_reports_to_large_groups() {
+    let rules = |objects: &[Value]| {
+        let mut roles = objects.iter().filter(|object| object["kind"] == "Role");
+        let role = roles.find(|role| role["metadata"]["name"] == "shop-kubesup-large-group");
+        role.map(|role| role["rules"].clone())
+    };
+    let names: Vec<_> = (0..32)
+        .map(|shard| format!("kubesup.shop-peers.default.rollout.{shard:02}"))
+        .collect();
+    let expected = json!([
+        {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": names, "verbs": ["get", "create", "patch"]},
+    ]);
+    for (values, is_granted) in [
+        ("workload.replicas=200", false),
+        ("workload.replicas=201", true),
+        ("workload.spec.replicas=201", true),
+        ("workload.kind=DaemonSet", true),
+        ("components.largeGroup=true", true),
+        ("workload.kind=DaemonSet,components.rollout=false", false),
+    ] {
+        let objects = render_chart(&["--set", values]).expect("the chart renders");
+        let expected = is_granted.then(|| expected.clone());
+        assert_eq!(rules(&objects), expected, "{values}");
+    }
+
+    // The replacement is the example in the component's comment.
+    let component = repository().join("manifests/components/large-group/kustomization.yaml");
+    let comment = std::fs::read_to_string(component).expect("the component");
+    let example = comment
+        .lines()
+        .skip_while(|line| !line.contains("- source:"));
+    let example: Vec<_> = example.map_while(|line| line.strip_prefix('#')).collect();
+    let dir = temp_dir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    std::os::unix::fs::symlink(repository().join("manifests"), dir.path().join("manifests"))
+        .expect("a link");
+    let overlay = format!(
+        "namePrefix: shop-\nresources: [manifests/base]\n\
+         components: [manifests/components/large-group]\nreplacements:\n{}\n",
+        example.join("\n")
+    );
+    std::fs::write(dir.path().join("kustomization.yaml"), overlay).expect("written");
+    let objects = rendered(&dir.path().display().to_string());
+    assert_eq!(rules(&objects), Some(expected));
+}
+
+#[test]
 #[ignore = "needs helm: run make test"]
 fn chart_rolls_out_every_workload_kind() {
     for kind in ["StatefulSet", "Deployment", "DaemonSet"] {

@@ -131,6 +131,21 @@ fn rollout_component_grants_only_its_state_and_workload() {
 }
 
 #[test]
+fn large_group_component_grants_only_reports() {
+    let directory = "manifests/components/large-group";
+    assert_eq!(granted(directory), documented("/// rbac, large:"));
+    let objects = documents(directory);
+    let role = objects.iter().find(|object| object["kind"] == "Role");
+    let names: Vec<_> = (0..32)
+        .map(|shard| format!("kubesup.peers.default.rollout.{shard:02}"))
+        .collect();
+    assert_eq!(
+        role.expect("a Role")["rules"][0]["resourceNames"],
+        serde_json::json!(names)
+    );
+}
+
+#[test]
 fn only_secrets_component_grants_secrets() {
     let documented = documented("/// rbac, opt-in:");
     let secrets = "\"\" secrets list,watch";
@@ -236,6 +251,7 @@ fn api_server_accepts_base_and_examples() {
         "manifests/components/binds",
         "manifests/components/leader",
         "manifests/components/rollout",
+        "manifests/components/large-group",
         "manifests/components/events",
         "manifests/components/network-policy",
         // The documentation tests apply the demo, whose `NodePort` can be allocated only once in a cluster.

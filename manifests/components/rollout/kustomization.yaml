@@ -6,6 +6,8 @@
 #   resources: [<base>, <your workload>]
 #   components: [<this directory>]
 #
+# A DaemonSet, and any other workload that can have more than 200 Pods, also needs the large-group component.
+#
 # If the container starts as root, only root must be able to read the token. `kubesup check` prints the volume for that.
 #
 # The overlay must contain exactly one Deployment, StatefulSet or DaemonSet. Put other workloads in another overlay.

@@ -1,4 +1,4 @@
-# The group's rollout state, initially empty. kubesup writes two annotations and binaryData. Do not add those fields to
+# The group's rollout state, initially empty. kubesup writes annotations and binaryData. Do not add those fields to
 # this manifest, or each apply would reset the state.
 apiVersion: v1
 kind: ConfigMap

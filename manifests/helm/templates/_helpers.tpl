@@ -3,6 +3,9 @@
 {{- $enabled := list "base" -}}
 {{- with .Values.components -}}
 {{- if .rollout }}{{ $enabled = append $enabled "rollout" }}{{ end -}}
+{{- $workload := $.Values.workload -}}
+{{- $replicas := max $workload.replicas (get (default dict $workload.spec) "replicas") -}}
+{{- if and .rollout (or .largeGroup (eq $workload.kind "DaemonSet") (gt $replicas 200)) }}{{ $enabled = append $enabled "large-group" }}{{ end -}}
 {{- if .leader }}{{ $enabled = append $enabled "leader" }}{{ end -}}
 {{- if .roleLabel }}{{ $enabled = append $enabled "role-label" }}{{ end -}}
 {{- if .events }}{{ $enabled = append $enabled "events" }}{{ end -}}

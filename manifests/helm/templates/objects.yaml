@@ -24,7 +24,11 @@
 {{- range $object.subjects }}{{ $_ := set . "name" (printf "%s-%s" $release .name) }}{{ end }}
 {{- else if eq $object.kind "Role" }}
 {{- range $object.rules }}
-{{- if has "configmaps" .resources }}{{ $_ := set . "resourceNames" (ternary (list $rolloutState) $configMaps (eq $directory "rollout")) }}{{ end }}
+{{- if eq $directory "large-group" }}
+{{- $reports := list }}
+{{- range .resourceNames }}{{ $reports = append $reports (print $rolloutState (ext .)) }}{{ end }}
+{{- $_ := set . "resourceNames" $reports }}
+{{- else if has "configmaps" .resources }}{{ $_ := set . "resourceNames" (ternary (list $rolloutState) $configMaps (eq $directory "rollout")) }}{{ end }}
 {{- if has "deployments" .resources }}{{ $_ := set . "resourceNames" (list (printf "%s-%s" $release $.Values.workload.name)) }}{{ end }}
 {{- if has "leases" .resources }}{{ $_ := set . "resourceNames" (ternary $boundLeases (list $lease) (eq $directory "binds")) }}{{ end }}
 {{- if has "services" .resources }}{{ $_ := set . "resourceNames" $.Values.binds }}{{ end }}

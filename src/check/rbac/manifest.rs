@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::policy::policy_path;
-use super::{ACCOUNT, Need, Rule, quoted};
+use super::{ACCOUNT, Need, ROLLOUT_REPORTS, Rule, quoted};
 
 /// The label of the generated service account and ConfigMap.
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "kubesup");
@@ -106,7 +106,16 @@ fn role(metadata: &str, rules: &[&Rule]) -> String {
         );
         if !rule.names.is_empty() {
             let names: Vec<_> = rule.names.iter().map(|name| quoted(name)).collect();
-            let _ = writeln!(text, "    resourceNames: [{}]", names.join(", "));
+            if rule.permission == ROLLOUT_REPORTS {
+                // These names would fill a line of more than 1,000 characters.
+                let _ = writeln!(
+                    text,
+                    "    resourceNames:\n      - {}",
+                    names.join("\n      - ")
+                );
+            } else {
+                let _ = writeln!(text, "    resourceNames: [{}]", names.join(", "));
+            }
         }
         let _ = writeln!(text, "    verbs: [{}]", rule.permission.verbs.join(", "));
     }

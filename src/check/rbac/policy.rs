@@ -1,6 +1,6 @@
 //! Defines the admission policies for permissions that RBAC cannot restrict.
 
-use super::{LEASE_WRITES, POD_ROLE, Permission, ROLLOUT_WRITES};
+use super::{LEASE_WRITES, POD_ROLE, Permission, ROLLOUT_REPORTS, ROLLOUT_WRITES};
 
 /// The label by which the policies select a `ServiceAccount`.
 pub const ACCOUNT: (&str, &str) = ("kubesup.dev/account", "self-only");
@@ -14,7 +14,7 @@ pub(super) fn policy_path(permission: Permission) -> Option<&'static str> {
     match permission {
         LEASE_WRITES => Some("manifests/components/leader/policy.yaml"),
         POD_ROLE => Some("manifests/components/role-label/policy.yaml"),
-        ROLLOUT_WRITES => Some("manifests/components/rollout/policy.yaml"),
+        ROLLOUT_WRITES | ROLLOUT_REPORTS => Some("manifests/components/rollout/policy.yaml"),
         _ => None,
     }
 }

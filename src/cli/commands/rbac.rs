@@ -10,8 +10,10 @@ use kube::ResourceExt;
 use kubesup_check::rbac::{self, MANAGED_BY, Rule, Subject};
 use kubesup_check::{Finding, Manifests};
 use kubesup_cluster::access;
+use kubesup_cluster::workload::Workloads;
 use kubesup_manifests::{Objects, Piped};
 use kubesup_render::package::problems::Problems;
+use kubesup_rollout::{MAX_MEMBERS, WorkloadKind};
 use kubesup_settings::Settings;
 use serde_json::Value;
 
@@ -33,17 +35,20 @@ pub(super) struct Input {
     manifests: Manifests,
     /// Whether the cluster or the caller determines the namespace of a manifest that has none.
     has_default_namespace: bool,
+    /// Whether the groups can be large, even if their manifests do not show it.
+    has_large_groups: bool,
 }
 
 /// Prints the Roles and their bindings, and the other objects that the workloads lack.
 pub async fn rbac(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
-    let input = if arguments.run.manifests.is_empty() {
+    let mut input = if arguments.run.manifests.is_empty() {
         Box::pin(from_cluster(&arguments, &process_env)).await?
     } else {
         let has_namespace = arguments.run.namespace.is_some()
             || process_env.environment.contains_key("POD_NAMESPACE");
         Input::of(load_manifests(&arguments.run, &process_env)?, has_namespace)?
     };
+    input.has_large_groups |= arguments.large_group;
     let documents = documents(&input, arguments.force, arguments.gate.as_deref())?;
     print(&documents.join("---\n"))?;
     for user in &input.users {
@@ -217,6 +222,7 @@ impl Input {
             users,
             objects: loaded.objects,
             has_default_namespace,
+            has_large_groups: false,
         })
     }
 }
@@ -234,6 +240,12 @@ async fn from_cluster(
     if let Some(settings) = &user.resolved.settings {
         input.objects.config_maps =
             overlay_config_maps(&pod.client, &user.namespace, settings).await;
+    }
+    if let Some(owner) = &user.resolved.owner {
+        // Without access to the workload, the user can pass --large-group.
+        let workloads = Workloads::new(pod.client.clone(), &user.namespace);
+        let found = workloads.read(owner).await;
+        input.has_large_groups = found.is_ok_and(|it| it.workload.replicas > MAX_MEMBERS);
     }
     // The API server admits a Pod only if its service account exists.
     let mut account = ServiceAccount::default();
@@ -295,6 +307,11 @@ fn rules(
         },
     };
     let mut rules = rbac::rules(settings, resolved.owner.as_ref());
+    if let Some(state) = settings.rollout_state_name()
+        && can_be_large(user, input)
+    {
+        rules.push(rbac::rollout_reports(&state));
+    }
     rules.extend(stateful_set_rule(
         user,
         settings,
@@ -310,6 +327,14 @@ fn rules(
         subject.namespace.clear();
     }
     Ok((subject, rules))
+}
+
+/// Returns whether the user's group can have more than [`MAX_MEMBERS`] Pods. A DaemonSet grows with its cluster.
+fn can_be_large(user: &Inspected, input: &Input) -> bool {
+    let owner = user.resolved.owner.as_ref();
+    input.has_large_groups
+        || user.subject.exceeds_small_group()
+        || owner.is_some_and(|owner| owner.kind == WorkloadKind::DaemonSet)
 }
 
 #[cfg(test)]

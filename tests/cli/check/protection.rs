@@ -91,6 +91,82 @@ fn role_must_match_workload() {
     assert_findings(&with_role("'*'", ""), &[]);
 }
 
+/// Returns a canary with its state, and additional annotations.
+fn canary(replicas: u32, annotations: &str) -> String {
+    let canary = "kubesup.dev/rollout: canary, kubesup.dev/health-check: 'http://:80/'";
+    workload(replicas, &format!("{canary}, {annotations}")) + STATE
+}
+
+/// Returns a Role for a small group, with these additional verbs on the first `shards` reports.
+fn role(verbs: &str, shards: u8) -> String {
+    let state = "kubesup.demo.default.rollout";
+    let names: Vec<_> = (0..shards).map(|it| format!("{state}.{it:02}")).collect();
+    format!(
+        "---\napiVersion: rbac.authorization.k8s.io/v1\nkind: Role\nmetadata: {{name: demo}}\nrules:\n\
+         - {{apiGroups: [''], resources: [configmaps], resourceNames: [{state}], verbs: [patch]}}\n\
+         - {{apiGroups: [apps], resources: ['*'], verbs: [list, watch]}}\n\
+         - {{apiGroups: [''], resources: [configmaps], resourceNames: [{}], verbs: [{verbs}]}}\n",
+        names.join(", ")
+    )
+}
+
+#[test]
+fn large_group_needs_every_verb_on_every_report() {
+    let all = "get, create, patch";
+    for role in [role("get, patch", 32), role(all, 31)] {
+        assert_eq!(
+            findings(&(canary(201, "") + &role)),
+            ["large-group-role: all.yaml, Role default/demo"]
+        );
+        assert_findings(&(canary(200, "") + &role), &[]);
+    }
+    // Without a Role in the manifests, an administrator may provide the permissions.
+    for role in [role(all, 32), role("'*'", 0), String::new()] {
+        assert_findings(&(canary(201, "") + &role), &[]);
+    }
+}
+
+#[test]
+fn daemon_set_without_large_group_rule_passes_with_note() {
+    let daemon_set = canary(1, "kubesup.dev/service: demo")
+        .replace("StatefulSet", "DaemonSet")
+        .replace("  replicas: 1\n  serviceName: demo\n", "");
+    for (verbs, has_note) in [("get", true), ("get, create, patch", false)] {
+        let outcome = check(&(daemon_set.clone() + &role(verbs, 32)), &["--strict"]);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        assert_eq!(
+            outcome.stdout.contains("rbac --large-group"),
+            has_note,
+            "{outcome:?}"
+        );
+    }
+}
+
+#[test]
+fn large_group_cannot_use_list_of_peers() {
+    let template = |text: &str| {
+        format!(
+            "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: templates}}\ndata: {{a: '{text}'}}\n"
+        )
+    };
+    let (templates, peers) = (
+        "kubesup.dev/templates: templates",
+        template("{{#each svc.members}}{{sys.ip}}{{/each}}"),
+    );
+    for (annotations, objects, cause) in [
+        ("kubesup.dev/topology: leader", "", "leader"),
+        ("kubesup.dev/min-members: '2'", "", "min-members"),
+        (templates, &peers, "template"),
+    ] {
+        let report = |replicas| check(&(canary(replicas, annotations) + objects), &[]).stdout;
+        let text = report(201);
+        let finding = text.split_once("too-many-members").map(|(_, rest)| rest);
+        assert!(finding.is_some_and(|it| it.contains(cause)), "{text}");
+        assert!(!report(200).contains("too-many-members"));
+    }
+    assert_findings(&(canary(201, templates) + &template("{{sys.ip}}")), &[]);
+}
+
 #[test]
 fn canary_warns_if_bad_edit_is_undetectable() {
     let request = "kubesup.dev/rollout: canary, kubesup.dev/check: 'true', kubesup.dev/reconfigure: 'http://:80/reload'";

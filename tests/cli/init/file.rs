@@ -215,7 +215,7 @@ fn check_advises_release_for_restart_with_long_grace_period() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
-fn check_reports_more_replicas_than_canary_supports() {
+fn check_reports_role_that_is_too_small_for_replicas() {
     let dir = TestDir::new();
     dir.write("app.conf", "live\n");
     succeeds(
@@ -226,10 +226,12 @@ fn check_reports_more_replicas_than_canary_supports() {
              sed -i 's/replicas: 200/replicas: 201/' web/deployment.yaml"
         ),
     );
-    assert_check_fails(&dir, "web", &["too-many-members", "201 Pods"]);
+    assert_check_fails(&dir, "web", &["large-group-role", "201 Pods"]);
     succeeds(
         &dir,
-        "sed -i 's/replicas: 201/replicas: 3/' web/deployment.yaml
+        "cp web/rbac.yaml small.yaml; kubesup rbac -k web >web/rbac.yaml; kubesup check --strict -k web
+         cp small.yaml web/rbac.yaml
+         sed -i 's/replicas: 201/replicas: 3/' web/deployment.yaml
          cat >>web/deployment.yaml <<EOF
 ---
 apiVersion: autoscaling/v2
@@ -240,7 +242,7 @@ spec:
   maxReplicas: 500
 EOF",
     );
-    assert_check_fails(&dir, "web", &["too-many-members", "500 Pods"]);
+    assert_check_fails(&dir, "web", &["large-group-role", "500 Pods"]);
     succeeds(
         &dir,
         "sed -i 's/rollout: canary/rollout: parallel/' web/deployment.yaml; kubesup check --strict -k web",

@@ -39,5 +39,8 @@ fn every_file_of_project_follows_kind() {
         assert_eq!(spec["serviceName"] == "prod-web", kind == "StatefulSet");
         let has_budget = objects.iter().any(|it| it["kind"] == "PodDisruptionBudget");
         assert_eq!(has_budget, kind != "DaemonSet");
+        let rules = find(&objects, "Role")["rules"].to_string();
+        let reports = rules.matches("kubesup.prod-web.default.rollout.").count();
+        assert_eq!(reports, if kind == "DaemonSet" { 32 } else { 0 });
     }
 }

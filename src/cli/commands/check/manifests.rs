@@ -42,9 +42,15 @@ pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
         findings.push(Finding::new(Rule::NotChecked, notice));
     }
     findings.extend(kubesup_check::misplaced_settings(&manifests));
-    findings.extend(users.iter().filter_map(|user| {
-        kubesup_check::workload_role(&user.subject, user.resolved.settings.as_ref()?, &manifests)
-    }));
+    for user in &users {
+        if let Some(settings) = &user.resolved.settings {
+            let subject = &user.subject;
+            findings.extend(kubesup_check::workload_role(subject, settings, &manifests));
+            findings.extend(kubesup_check::large_group_role(
+                subject, settings, &manifests,
+            ));
+        }
+    }
     let mut service_files = BTreeSet::new();
     let packages: Vec<_> = users
         .iter()

@@ -13,6 +13,8 @@ pub struct Arguments {
     pub run: inputs::Arguments,
     /// `--force`: whether to grant permissions to the `default` service account.
     pub force: bool,
+    /// `--large-group`: whether to grant every canary the permission that a large group needs.
+    pub large_group: bool,
     /// `--gate` and `--image`: the image of the Jobs that wait for the rollouts, or `None` for no Jobs.
     pub gate: Option<String>,
 }
@@ -35,6 +37,10 @@ pub(in crate::commands) struct RbacFlags {
     /// rejects those Pods
     #[arg(long)]
     force: bool,
+    /// Allow a canary rollout to more than 200 Pods. A DaemonSet, and more than 200 replicas in a workload or its
+    /// autoscaler, imply this flag
+    #[arg(long)]
+    large_group: bool,
     /// Also print a hook Job for each canary, which fails a Helm or Flux release if its edit fails
     #[arg(long)]
     gate: bool,
@@ -50,6 +56,7 @@ impl RbacFlags {
         Arguments {
             run: self.inspect.into_arguments(matches),
             force: self.force,
+            large_group: self.large_group,
             gate: self.gate.then_some(self.image),
         }
     }
