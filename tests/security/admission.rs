@@ -431,8 +431,7 @@ fn pod_may_change_only_rollout_annotations_and_stored_copies() {
             .filter(|error| error.contains("kubesup cannot"))
             .ok_or("accepted")
     });
-    let annotations =
-        json!({"kubesup.dev/rollout-state": "{}", "kubesup.dev/rollout-phase": "Complete"});
+    let annotations = json!({"kubesup.dev/rollout-state": "{}", "kubesup.dev/rollout-phase": "Complete", "kubesup.dev/rollout-waves": "{}"});
     let allowed =
         json!({"metadata": {"annotations": annotations}, "binaryData": {"stored-copy": "AAEC"}});
     patch_as(&shop.web, STATE, &allowed).expect("the fields that kubesup writes");
@@ -478,6 +477,102 @@ fn pod_may_change_only_rollout_annotations_and_stored_copies() {
     wait_for("the Role is in effect", WAIT_TIMEOUT, || {
         patch_as(&shop.web, "shop-config", &label)
     });
+}
+
+#[test]
+#[ignore = "needs an API server and kubectl: run make test"]
+fn pod_may_write_only_data_of_rollout_reports() {
+    const STATE: &str = "kubesup.shop-peers.default.rollout";
+    const SHARD: &str = "kubesup.shop-peers.default.rollout.07";
+    let shop = Shop::new();
+    let namespace = &shop.namespace;
+    namespace.put::<Role>(json!({"metadata": {"name": "edit"}, "rules": [
+        {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["create", "patch"]},
+    ]}));
+    let api: Api<ConfigMap> = Api::namespaced(shop.web.clone(), &namespace.name);
+    let owner = |kind: &str, name: &str| json!({"apiVersion": "v1", "kind": kind, "name": name, "uid": shop.uid});
+    let shard = |fields: &Value| {
+        let mut object = json!({
+            "apiVersion": "v1", "kind": "ConfigMap", "data": {"format": "1"},
+            "metadata": {"name": SHARD, "ownerReferences": [owner("ConfigMap", STATE)]},
+        });
+        for (key, value) in fields.as_object().expect("fields") {
+            match key.as_str() {
+                "binaryData" | "immutable" => object[key] = value.clone(),
+                _ => object["metadata"][key] = value.clone(),
+            }
+        }
+        object
+    };
+    let apply = |object: Value, parameters: PatchParams| {
+        let response = block_on(api.patch(SHARD, &parameters, &Patch::Apply(object)));
+        response.map(|_| ()).map_err(|error| error.to_string())
+    };
+    let manager = || PatchParams::apply("kubesup").force();
+    let try_apply = |fields: &Value| apply(shard(fields), manager().dry_run());
+    let label = json!({"labels": {"grafana_dashboard": "1"}});
+    wait_for(
+        "the Role and the policy are in effect",
+        WAIT_TIMEOUT,
+        || match try_apply(&label) {
+            Err(rejection) if rejection.contains("kubesup cannot") => Ok(()),
+            other => Err(other),
+        },
+    );
+    let mut blocking = owner("ConfigMap", STATE);
+    blocking["blockOwnerDeletion"] = json!(true);
+    let forbidden = [
+        (label.clone(), "labels or finalizers"),
+        (
+            json!({"finalizers": ["example.com/stay"]}),
+            "labels or finalizers",
+        ),
+        (
+            json!({"annotations": {"kubesup.dev/rollout-state": "{}"}}),
+            "only the annotations",
+        ),
+        (
+            json!({"binaryData": {"run": "AAEC"}}),
+            "binaryData or immutable",
+        ),
+        (json!({"immutable": true}), "binaryData or immutable"),
+        (json!({"ownerReferences": []}), "the only owner"),
+        (
+            json!({"ownerReferences": [owner("Pod", STATE)]}),
+            "the only owner",
+        ),
+        (
+            json!({"ownerReferences": [owner("ConfigMap", "shop-config")]}),
+            "the only owner",
+        ),
+        (json!({"ownerReferences": [blocking]}), "the only owner"),
+    ];
+    // The first round creates the shard, and the second updates it.
+    for _ in 0..2 {
+        for (fields, reason) in &forbidden {
+            let rejection = try_apply(fields).expect_err(reason);
+            assert!(rejection.contains(reason), "{fields}: {rejection}");
+        }
+        apply(shard(&json!({})), manager()).expect("the fields that kubesup writes");
+    }
+
+    let patch_as = |client: &Client, patch: Value| {
+        dry_run_patch::<ConfigMap>(client, &namespace.name, SHARD, &Patch::Merge(patch))
+    };
+    let report = json!({"data": {"3f2a9c0e51b74d88": "x"}, "metadata": {"managedFields": [{}]}});
+    patch_as(&shop.web, report.clone()).expect("a report");
+    // The policy does not restrict users, and their labels do not block the members.
+    let labeled = Patch::Merge(json!({"metadata": label}));
+    let users = namespace.api::<ConfigMap>();
+    block_on(users.patch(SHARD, &PatchParams::default(), &labeled)).expect("a user's label");
+    patch_as(&shop.web, report).expect("a report in a labeled shard");
+
+    // The program can have its own permission to create other ConfigMaps.
+    for (field, name) in [("name", "other"), ("generateName", "other-")] {
+        let other = json!({"metadata": {field: name, "labels": {"a": "b"}}});
+        let other = serde_json::from_value(other).expect("a ConfigMap");
+        block_on(api.create(&PostParams::default(), &other)).expect("not a report");
+    }
 }
 
 #[test]
