@@ -236,7 +236,7 @@ fn oversized_group_delays_edits() {
     let mut group = Group::new(1);
     group.deploy(201);
     group.finish_update();
-    group.expect_error(0, "the limit is 200");
+    group.expect_error(0, "cannot roll out edits to 201 members: above 200");
     group.edit("new");
     group.assert_no_loads();
     group.assert_undisturbed(0);

@@ -1,6 +1,8 @@
 //! Implements `kubesup rollout`: shows a group's rollout, waits for its result, and retries or promotes its target.
 
 pub mod arguments;
+mod attention;
+mod audit;
 mod changed_keys;
 mod failure;
 pub(crate) mod program_error;
@@ -13,6 +15,7 @@ mod unready;
 use std::time::Duration;
 
 use arguments::{Action, Arguments};
+use audit::AuditSchedule;
 use kubesup_cluster::rollout::ErrorKind;
 use kubesup_rollout::{CommandError, Patch, RolloutPhase, RolloutState, Verdict};
 use kubesup_settings::printable;
@@ -48,6 +51,19 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Each query forwards a port, and most Pods are ready before the first one.
 const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How long a large group makes no progress before `kubesup rollout status --wait` looks for a Pod that is not ready.
+///
+/// Some Pod of such a group is always starting, and the search can list all of its Pods.
+const LARGE_STALL_TIME: Duration = Duration::from_secs(15);
+
+/// Replaces [`DIAGNOSIS_INTERVAL`] in a large group.
+const LARGE_DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a group can be too large for an edit before `kubesup rollout status --wait` fails.
+///
+/// A group that has just grown needs a few seconds to begin using reports, and its new Role can arrive later still.
+const GROWTH_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// How long a Pod can reject its endpoints or a watched file before `kubesup rollout status --wait` fails, unless
 /// `rollout-timeout` is shorter.
 ///
@@ -82,7 +98,7 @@ async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failur
             if let Some(lines) = failure::lines(&report) {
                 print_text(&format!("{}\n\n", lines.join("\n")))?;
             }
-            print_text(&report.text(&group.rollout.object()))?;
+            print_text(&report.text(&group.rollout.object(), output))?;
         }
         Output::Json | Output::Yaml => document(&report.to_json().to_string(), output)?,
     }
@@ -145,9 +161,15 @@ async fn poll(
     let (mut step, mut step_started) = (None, started);
     // The rejection that the last printed lines describe.
     let mut printed_rejection = None;
+    let (mut audits, mut audit_error) = (AuditSchedule::default(), None);
+    let (mut interval, mut too_large_since) = (POLL_INTERVAL, None);
     loop {
         let is_early = Instant::now() < earliest;
-        match group.report().await {
+        let result = group.report().await;
+        if let Ok(report) = &result {
+            interval = report.poll_interval();
+        }
+        match result {
             // The result would ignore a rolling update.
             Ok(Report {
                 owner: Owner::Forbidden(error),
@@ -160,17 +182,25 @@ async fn poll(
                     announced = latest;
                     Box::pin(announce(group, &mut report)).await?;
                 }
-                if Box::pin(tracker.has_failed(group, &mut report)).await {
-                    return Ok(report);
-                }
                 let next_step = Some(report.next_step());
                 if step != next_step {
                     (step, step_started) = (next_step, Instant::now());
                 }
-                print_new(report.lines(step_started.elapsed()), printed)?;
-                if let Some(problem) = report.fatal_problem() {
-                    return Err(Failure::Query(problem.to_string()));
+                if Box::pin(tracker.has_failed(group, &mut report, step_started)).await {
+                    return Ok(report);
                 }
+                if audits.is_due(&report.summary, started.elapsed()) {
+                    audit_error = group.request_audit().await.err();
+                }
+                let mut lines = report.lines(step_started.elapsed());
+                if let Some(error) = &audit_error {
+                    lines.insert(
+                        0,
+                        format!("warning: cannot request a repair of the missing reports: {error}"),
+                    );
+                }
+                print_new(lines, printed)?;
+                check_size(&report, &mut too_large_since)?;
 
                 // The condition can be left from an earlier release, because an edit does not restart the deadline
                 // as a new checksum would.
@@ -218,8 +248,20 @@ async fn poll(
             }
             Err(error) => return Err(error.into()),
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(interval).await;
     }
+}
+
+/// Fails if the group has been too large for an edit for [`GROWTH_TIMEOUT`].
+fn check_size(report: &Report, since: &mut Option<Instant>) -> Result<(), Failure> {
+    let Some(problem) = report.size_problem() else {
+        *since = None;
+        return Ok(());
+    };
+    if since.get_or_insert_with(Instant::now).elapsed() >= GROWTH_TIMEOUT {
+        return Err(Failure::Query(problem.to_string()));
+    }
+    Ok(())
 }
 
 /// Prints the keys in which the latest revision differs from the stable revision.
@@ -280,10 +322,22 @@ impl UnreadyTracker {
     }
 
     /// Adds the Pod to the report, and returns whether it has been down for too long.
-    async fn has_failed(&mut self, group: &SelectedGroup<'_>, report: &mut Report) -> bool {
+    async fn has_failed(
+        &mut self,
+        group: &SelectedGroup<'_>,
+        report: &mut Report,
+        step_started: Instant,
+    ) -> bool {
+        if report.is_large && step_started.elapsed() < LARGE_STALL_TIME {
+            self.last = None;
+            return false;
+        }
         let is_due = Instant::now() >= self.next_query;
         if is_due {
-            let interval = self.record(group.unready_pod(report).await);
+            let mut interval = self.record(group.unready_pod(report).await);
+            if report.is_large {
+                interval = LARGE_DIAGNOSIS_INTERVAL;
+            }
             self.next_query = Instant::now() + interval;
         }
         report.details.unready.clone_from(&self.last);

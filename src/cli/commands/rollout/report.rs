@@ -10,11 +10,13 @@ use kubesup_rollout::{
 use kubesup_settings::{Settings, printable};
 use serde_json::{Value, json};
 
+use super::attention::{self, Counts, MAX_LISTED};
 use super::changed_keys::{self, ChangedKeys};
-use super::progress::LONG_WAIT;
+use super::progress::{LONG_WAIT, POLL_INTERVAL};
 use super::step::{Obstacle, Step};
 use super::unready::UnreadyPod;
 use crate::commands::group_target::PodSettings;
+use crate::commands::live::arguments::Output;
 use crate::display::table::{ColorMode, plain, table};
 
 /// A group's rollout, compared with the live ConfigMaps and the workload.
@@ -27,6 +29,8 @@ pub(super) struct Report {
     pub(super) absent_secrets: Vec<String>,
     /// The name of the canary's Pod.
     pub(super) canary: Option<String>,
+    /// Whether the group is large, or has so many desired Pods that it must become large.
+    pub(super) is_large: bool,
     pub(super) details: Details,
 }
 
@@ -83,7 +87,21 @@ impl TemporaryRejection {
 const NO_WORKLOAD: &str = "the members cannot read a Deployment, StatefulSet or DaemonSet that owns them, so edits do \
                            not wait for a rolling update; if there is one, apply the output of kubesup rbac";
 
+/// The number of Pods of a large group for which `--wait` polls one [`POLL_INTERVAL`] less often.
+///
+/// A poll reads about 350 bytes for each Pod, so the command receives less than 200 kB per second.
+const PODS_PER_INTERVAL: usize = 500;
+
 impl Report {
+    /// Returns the time until the next poll.
+    pub(super) fn poll_interval(&self) -> Duration {
+        if !self.is_large {
+            return POLL_INTERVAL;
+        }
+        let extra = self.summary.members.len().div_ceil(PODS_PER_INTERVAL);
+        POLL_INTERVAL.saturating_mul(u32::try_from(extra + 1).unwrap_or(u32::MAX))
+    }
+
     /// Returns the result for the current ConfigMaps and Secrets.
     pub(super) fn verdict(&self) -> Verdict {
         self.summary.verdict(self.latest.id())
@@ -141,8 +159,15 @@ impl Report {
         Some((TemporaryRejection { pod, reason }, row.settings.timeout))
     }
 
-    /// Returns a problem with which the rollout cannot finish.
-    pub(super) fn fatal_problem(&self) -> Option<&Problem> {
+    /// Returns the problem of a group that is too large for an edit, unless new Pods may be about to fix it.
+    pub(super) fn size_problem(&self) -> Option<&Problem> {
+        let is_updating = matches!(
+            self.summary.waiting,
+            Some(Wait::Update(Update::Progressing, _))
+        );
+        if is_updating || !self.summary.members.iter().any(|it| it.available) {
+            return None;
+        }
         let mut problems = self.summary.problems.iter();
         problems.find(|problem| matches!(problem, Problem::TooManyMembers(_)))
     }
@@ -246,15 +271,26 @@ impl Report {
         match next {
             // The old Pods can have the same revision, so their number shows no progress.
             Some(next) if is_updating || members.is_empty() => Step::Waiting(next),
-            next => {
-                let rows = members.iter().filter_map(|member| member.row);
-                let updated = rows.filter(|row| row.revision == latest && row.slot.is_none());
-                Step::Updating {
-                    updated: updated.count(),
-                    members: members.len(),
-                    next,
-                }
-            }
+            next => Step::Updating {
+                updated: self.counts().updated,
+                members: members.len(),
+                next,
+            },
+        }
+    }
+
+    fn counts(&self) -> Counts {
+        let (latest, members) = (self.latest.id(), &self.summary.members);
+        let rows = || members.iter().filter_map(|member| member.row);
+        let workload = self.owner.object().map(|it| &it.workload);
+        Counts {
+            desired: workload.map_or(members.len(), |it| it.replicas),
+            available: members.iter().filter(|it| it.available).count(),
+            updated: rows()
+                .filter(|row| row.revision == latest && row.slot.is_none())
+                .count(),
+            updating: rows().filter(|row| row.slot.is_some()).count(),
+            unreported: members.len() - rows().count(),
         }
     }
 
@@ -324,8 +360,9 @@ impl Report {
         warnings.iter().map(escape).collect()
     }
 
-    /// Returns the revisions, the progress, the problems and a table of the members.
-    pub(super) fn text(&self, object: &str) -> String {
+    /// Returns the revisions, the progress, the problems and a table of the members. In a large group, the table has
+    /// only the Pods that need attention, unless the output is wide.
+    pub(super) fn text(&self, object: &str, output: Output) -> String {
         let mut lines = Vec::new();
         if let Some(pod) = &self.details.unready {
             lines.extend(pod.output());
@@ -357,9 +394,34 @@ impl Report {
                 }
             }
         }
+        if self.is_large {
+            lines.push(format!("pods      {}", self.counts()));
+        }
         lines.push(format!("status    {}", self.progress()));
         lines.extend(self.warning_lines());
 
+        let table = if self.is_large && output != Output::Wide {
+            self.attention_table()
+        } else {
+            self.table(self.summary.members.iter())
+        };
+        format!("{}\n\n{table}", lines.join("\n"))
+    }
+
+    fn attention_table(&self) -> String {
+        let members = attention::members(&self.summary, |it| self.is_canary(it));
+        let (listed, all) = (members.len().min(MAX_LISTED), self.summary.members.len());
+        if listed == 0 {
+            return format!("No Pod needs attention. To list all {all} Pods, use -o wide.\n");
+        }
+        format!(
+            "{}Showing {listed} of {} that may need attention. To list all {all} Pods, use -o wide.\n",
+            self.table(members.iter().copied().take(listed)),
+            printable::count(members.len() as u64, "Pod"),
+        )
+    }
+
+    fn table<'a>(&self, members: impl Iterator<Item = &'a MemberSummary>) -> String {
         let group = self.summary.group.as_ref();
         let row = |member: &MemberSummary| {
             let revision = member.row.map(|row| row.revision.to_string());
@@ -371,13 +433,12 @@ impl Report {
                 plain(&self.activity(member).join(", ")),
             ]
         };
-        let rows: Vec<_> = self.summary.members.iter().map(row).collect();
-        let table = table(
+        let rows: Vec<_> = members.map(row).collect();
+        table(
             &["POD", "AVAILABLE", "REVISION", "STATE", "ACTIVITY"],
             &rows,
             ColorMode::None,
-        );
-        format!("{}\n\n{table}", lines.join("\n"))
+        )
     }
 
     pub(super) fn to_json(&self) -> Value {
@@ -407,7 +468,7 @@ impl Report {
                 .map(|it| (it.pod.clone(), it.reason.clone())),
         };
         let failure = failure.map(|(pod, reason)| json!({"pod": pod, "reason": reason, "output": self.details.program_error}));
-        json!({
+        let mut document = json!({
             "phase": self.phase().to_string(),
             "message": self.progress(),
             "workload": workload,
@@ -418,12 +479,19 @@ impl Report {
             "failure": failure,
             "members": members.collect::<Vec<_>>(),
             "errors": self.warnings(),
-        })
+        });
+        if self.is_large
+            && let Some(fields) = document.as_object_mut()
+        {
+            fields.insert("counts".to_owned(), json!(self.counts()));
+        }
+        document
     }
 
     fn activity(&self, member: &MemberSummary) -> Vec<&'static str> {
         let Some(row) = member.row else {
-            return vec!["joining"];
+            let has_reports = self.summary.progress.is_some();
+            return vec![if has_reports { "no report" } else { "joining" }];
         };
         let is_unready = self
             .details
@@ -435,13 +503,12 @@ impl Report {
             Slot::Reload => "updating",
             Slot::Restart => "restarting",
         });
-        let is_finished =
-            self.summary.group.as_ref().map(Group::phase) == Some(RolloutPhase::Complete);
-        let canary = (self.is_canary(member) && !is_finished).then_some("canary");
+        let canary = self.is_canary(member).then_some("canary");
         canary.into_iter().chain(slot).collect()
     }
 
     fn is_canary(&self, member: &MemberSummary) -> bool {
-        self.canary.as_ref() == Some(&member.name)
+        let phase = self.summary.group.as_ref().map(Group::phase);
+        self.canary.as_ref() == Some(&member.name) && phase != Some(RolloutPhase::Complete)
     }
 }

@@ -1,5 +1,6 @@
 //! Finds the group that the arguments of `kubesup rollout` select, and reads the objects for its report.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -8,8 +9,8 @@ use kubesup_cluster::port_forward::{self, Cluster, PodSelection};
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
 use kubesup_cluster::workload::{self, WorkloadObject, Workloads};
 use kubesup_rollout::{
-    ConfigMapRevision, ConfigMapRevisionId, Problem, RolloutState, Summary, TemplateHash, Update,
-    Verdict, Wait, WorkloadRef,
+    ConfigMapRevision, ConfigMapRevisionId, Patch, Problem, RolloutState, Summary, Survey,
+    TemplateHash, Update, Verdict, Wait, WorkloadRef,
 };
 use kubesup_service::history::Change;
 use kubesup_service::status_body::{CheckName, StatusBody};
@@ -35,6 +36,9 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Number of log lines that a report reads from a container that has exited. Many of them are kubesup's own.
 const LOG_LINES: i64 = 40;
+
+/// The maximum number of a large group's Pods that a report reads by name. It diagnoses only one of them.
+const MAX_NAMED_PODS: usize = 3;
 
 const ALTERNATIVE: &str = "or specify the group with --service SERVICE [--group GROUP] or a workload such as deployment/web";
 
@@ -124,15 +128,25 @@ impl<'a> SelectedGroup<'a> {
     /// Reads the state, and then the objects that it refers to.
     pub(super) async fn report(&self) -> Result<Report, RolloutError> {
         let (state, _) = self.read().await?;
-        let group = state.group.as_ref();
-        let peers = self.rollout.read_peers().await?;
+        // A small group has its rows in the state, so its survey has only the peers.
+        let mut survey = if state.is_large() {
+            self.rollout.survey(None).await?
+        } else {
+            let peers = self.rollout.read_peers().await?;
+            Survey {
+                peers,
+                ..Survey::default()
+            }
+        };
+        let merged = survey.merge(&state);
+        let (group, peers) = (merged.group.as_ref(), &survey.peers);
         let recorded = group.and_then(|group| group.workload.as_ref());
         let owner = match recorded.or(self.arguments.flags.workload.as_ref()) {
             None => Owner::Unknown,
             Some(reference) => match self.read_workload(reference).await {
                 Ok(mut object) => {
                     // The report prints this field.
-                    object.workload.update = object.workload.unfinished_update(group, &peers);
+                    object.workload.update = object.workload.unfinished_update(group, peers);
                     Owner::Known(Box::new(object))
                 }
                 Err(error) if error.kind == ErrorKind::Missing => Owner::Missing(error),
@@ -151,7 +165,13 @@ impl<'a> SelectedGroup<'a> {
             }
             secrets => (Some(secrets?), None),
         };
-        let mut summary = Summary::new(&state, &peers, workload, secrets.as_ref().map(|it| it.id));
+        let secrets_id = secrets.as_ref().map(|it| it.id);
+        survey.workload = workload.cloned();
+        let mut summary = if state.is_large() {
+            Summary::of_large_group(&state, &survey, secrets_id)
+        } else {
+            Summary::new(&state, peers, workload, secrets_id)
+        };
         summary.problems.extend(unreadable);
         summary.problems.extend_from_slice(&self.problems);
         let canary = group.and_then(|group| group.canary);
@@ -159,11 +179,31 @@ impl<'a> SelectedGroup<'a> {
         Ok(Report {
             summary,
             latest,
+            is_large: state.expects_large(workload),
             owner,
             absent_secrets: secrets.map(|it| it.absent).unwrap_or_default(),
             canary: canary.map(|peer| peer.name.clone()),
             details: Details::default(),
         })
+    }
+
+    /// Makes the members of a large group verify their reports. Fails only if the API server rejects the request.
+    pub(super) async fn request_audit(&self) -> Result<(), RolloutError> {
+        // After any other error, the next audit is soon enough.
+        let Ok((state, version)) = self.read().await else {
+            return Ok(());
+        };
+        let Some(next) = state.audit() else {
+            return Ok(());
+        };
+        match self
+            .rollout
+            .patch(&Patch::new(&version, &state, next))
+            .await
+        {
+            Err(error) if error.kind == ErrorKind::Rejected => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Reads a workload, or the one in the arguments if it no longer exists. After a change of the kind, the state names
@@ -283,12 +323,21 @@ impl<'a> SelectedGroup<'a> {
     pub(super) async fn unready_pod(&self, report: &Report) -> Option<UnreadyPod> {
         let waiting = report.summary.waiting.as_ref()?;
         let named = match waiting {
+            Wait::Unavailable(pods) if report.is_large => Some(pods),
             Wait::Update(..) | Wait::Join | Wait::Unavailable(_) | Wait::Replicas { .. } => None,
             Wait::Health(pods) | Wait::Slots(pods) | Wait::Secret(pods) => Some(pods),
             _ => return None,
         };
         let (object, cluster) = (report.owner.object()?, self.cluster()?);
-        let selection = PodSelection::Labels(object.selector.clone());
+        let available = report.summary.members.iter().filter(|it| it.available);
+        let available: BTreeSet<&String> = available.map(|it| &it.name).collect();
+        let selection = match named {
+            Some(pods) if report.is_large => {
+                let unready = pods.iter().filter(|name| !available.contains(name));
+                PodSelection::Pods(unready.take(MAX_NAMED_PODS).cloned().collect())
+            }
+            _ => PodSelection::Labels(object.selector.clone()),
+        };
         let pods = cluster.pods(&selection).await.ok()?;
         let pods = pods
             .iter()
@@ -296,9 +345,8 @@ impl<'a> SelectedGroup<'a> {
         let pods = pods.filter(|(_, pod)| pod.metadata.deletion_timestamp.is_none());
         let created = |pod: &Pod| pod.metadata.creation_timestamp.clone();
         let newest = pods.clone().map(|(_, pod)| created(pod)).max()?;
-        let members = &report.summary.members;
         let (name, pod) = pods
-            .filter(|(name, _)| !members.iter().any(|it| it.available && it.name == **name))
+            .filter(|(name, _)| !available.contains(name))
             .filter(|(name, _)| named.is_none_or(|pods| pods.contains(name)))
             .max_by_key(|(_, pod)| created(pod))?;
         let settings = report.owner.settings();
@@ -323,7 +371,7 @@ impl<'a> SelectedGroup<'a> {
             // An earlier Pod can have the template that the update replaces.
             Wait::Update(Update::Progressing, _) if created(pod) == newest => Some(Blocked::Update),
             Wait::Secret(_) => Some(Blocked::Secret),
-            _ if members.iter().any(|it| it.available) => None,
+            _ if !available.is_empty() => None,
             // The workload's status shows no update once the old Pods are gone, as in a StatefulSet of one.
             _ if has_new_template => Some(Blocked::Update),
             _ => Some(Blocked::Start),
