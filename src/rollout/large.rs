@@ -38,6 +38,8 @@ mod planner;
 mod report;
 mod reporter;
 mod survey;
+#[cfg(test)]
+mod tests;
 mod waves;
 
 use serde::Serialize;

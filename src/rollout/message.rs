@@ -177,6 +177,10 @@ pub enum SecretProgress {
 
 /// A member's decisions about the ConfigMaps. The default grants nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent decisions"
+)]
 pub struct Grant {
     /// The current attempt. The service uses it unless `edits` covers the latest revision.
     pub attempt: Option<AttemptSpec>,

@@ -108,7 +108,7 @@ impl Entry {
         let row = self.report.as_ref().map(|report| report.row);
         row.is_some_and(|row| row.exit_fails || row.slot.is_some())
             && self.has_target(group)
-            && !self.has_departed()
+            && self.presence != Presence::Unlisted
     }
 
     /// Returns whether a wave may be opened for this member now.

@@ -33,6 +33,7 @@ pub enum Step {
 
 /// What the member knows about its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a member has one value")]
 enum Stored {
     Unknown,
     NoShard,

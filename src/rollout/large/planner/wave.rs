@@ -6,6 +6,9 @@ use crate::large::census::Entry;
 use crate::large::{Access, Permit, Wave};
 use crate::{Canary, ConfigMapRevisionId, Group, PodId, RolloutPhase, Stage};
 
+/// Selects members.
+type Filter<'a> = &'a dyn Fn(&Entry) -> bool;
+
 /// A wave that the planner is about to open.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextWave {
@@ -89,7 +92,7 @@ impl Scheduler<'_> {
         if census.running().any(is_testing) {
             return None;
         }
-        let one_of = |matches: &dyn Fn(&Entry) -> bool| {
+        let one_of = |matches: Filter<'_>| {
             self.sparing_planner(&|allows| self.largest(target, 1, &|it| allows(it) && matches(it)))
         };
         let is_down = |entry: &Entry| self.want(entry, target) == Some(Access::Repair);
@@ -128,10 +131,7 @@ impl Scheduler<'_> {
     }
 
     /// Returns a wave without the planner, unless no other member is waiting.
-    fn sparing_planner(
-        &self,
-        plan: &dyn Fn(&dyn Fn(&Entry) -> bool) -> Option<NextWave>,
-    ) -> Option<NextWave> {
+    fn sparing_planner(&self, plan: &dyn Fn(Filter<'_>) -> Option<NextWave>) -> Option<NextWave> {
         plan(&|entry| entry.id != self.planner).or_else(|| plan(&|_| true))
     }
 
@@ -155,7 +155,7 @@ impl Scheduler<'_> {
         &self,
         edit: Option<ConfigMapRevisionId>,
         size: usize,
-        allows: &dyn Fn(&Entry) -> bool,
+        allows: Filter<'_>,
     ) -> Option<NextWave> {
         // Among equal waves, the last has the most access.
         [
@@ -177,7 +177,7 @@ impl Scheduler<'_> {
         access: Access,
         edit: Option<ConfigMapRevisionId>,
         size: usize,
-        allows: &dyn Fn(&Entry) -> bool,
+        allows: Filter<'_>,
     ) -> Option<NextWave> {
         let is_candidate = |entry: &Entry| {
             allows(entry)

@@ -65,7 +65,7 @@ impl Member {
         let pacer = &mut self.large.pacer;
         match (pacer.step.take(), response) {
             (Some(Step::Write), Ok(Response::Written)) => {
-                (pacer.failures, self.large.error) = (0, None)
+                (pacer.failures, self.large.error) = (0, None);
             }
             (_, response @ (Ok(Response::Conflict) | Err(_))) => {
                 let delay = exponential(REPORT_BACKOFF.0, pacer.failures, REPORT_BACKOFF.1);

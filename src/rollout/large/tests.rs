@@ -1,0 +1,5 @@
+//! Tests the protocol of a large group without a [`Member`](crate::Member).
+
+mod fleet;
+mod planner;
+mod shards;

@@ -1,0 +1,279 @@
+//! Tests the planner's rules with thousands of rows.
+
+use super::fleet::{Behavior, Fleet, revision};
+use crate::large::{Access, Permit};
+use crate::{
+    Cause, Failure, MaxUnavailable, Outcome, PodId, Stage, TemplateId, Update, Verdict, Wait,
+};
+
+const SIZE: usize = 5000;
+const BUDGET: usize = SIZE / 4;
+
+/// The size of the groups in the tests that wait for timeouts, which take many surveys.
+const SMALLER: usize = 400;
+
+fn edited(size: usize) -> Fleet {
+    let mut fleet = Fleet::new(size);
+    fleet.edit("B");
+    fleet
+}
+
+fn fail(fleet: &mut Fleet) {
+    let mut group = fleet.group().clone();
+    group.stage = Stage::Failed(Failure {
+        pod: "agent-2".into(),
+        reason: "error".into(),
+        cause: Cause::Health,
+    });
+    fleet.state = fleet.state.with_stage_of(group);
+}
+
+#[test]
+fn edit_reaches_canary_then_tenth_then_all() {
+    let mut fleet = edited(SIZE);
+    fleet.run_until(10, |it| it.count_with("B") > 0);
+    fleet.run(30);
+    assert_eq!(fleet.count_with("B"), 1);
+    fleet.run_until(10, |it| it.count_with("B") > 1);
+    fleet.run(30);
+    assert!((450..=SIZE / 10).contains(&fleet.count_with("B")));
+    assert_eq!(
+        fleet.pods[0].report.row.revision,
+        revision("A").id(),
+        "the planner"
+    );
+    assert_eq!(fleet.verdict(), Verdict::Progressing);
+
+    fleet.run_until(70, |it| it.is_stable("B"));
+    assert_eq!((fleet.count_with("B"), fleet.peak_slots), (SIZE, BUDGET));
+    assert_eq!(fleet.verdict(), Verdict::Complete);
+    fleet.run_until(10, Fleet::has_resigned);
+    // Every member receives each of these writes.
+    assert!(fleet.state_writes <= 35, "{}", fleet.state_writes);
+}
+
+#[test]
+fn restarts_leave_room_for_dead_nodes() {
+    let mut fleet = edited(SIZE);
+    fleet.change_every(1, |pod| pod.behavior = Behavior::Restarts);
+    fleet.change_every(10, super::fleet::Pod::die);
+    fleet.run_until(180, |it| it.is_stable("B"));
+    assert_eq!(fleet.count_with("A"), 499);
+    assert!(fleet.least_available >= SIZE - BUDGET);
+    let Some(Wait::Unavailable(missing)) = fleet.summary().waiting else {
+        panic!("{:?}", fleet.summary().waiting);
+    };
+    assert_eq!(
+        (missing.len(), fleet.verdict()),
+        (499, Verdict::Progressing)
+    );
+}
+
+#[test]
+fn failure_rolls_back_within_budget() {
+    let mut fleet = edited(SIZE);
+    fleet.run_until(120, |it| it.count_with("B") > SIZE / 2);
+    fail(&mut fleet);
+    fleet.run_until(30, |it| it.count_with("A") == SIZE);
+    assert!(fleet.peak_slots <= BUDGET);
+    assert_eq!(fleet.verdict(), Verdict::Failed);
+    fleet.run_until(20, Fleet::has_resigned);
+}
+
+#[test]
+fn silent_members_in_tenth_stop_edit() {
+    for behavior in [Behavior::Disconnects, Behavior::LosesNode] {
+        let mut fleet = edited(SMALLER);
+        fleet.run_until(10, |it| it.count_with("B") == 1);
+        fleet.change_every(3, |pod| pod.behavior = behavior);
+        fleet.run(1000);
+        assert!(fleet.count_with("B") <= SMALLER / 10);
+        assert_eq!(fleet.group().stage, Stage::Canary);
+        assert!(matches!(fleet.summary().waiting, Some(Wait::Trial(_))));
+    }
+}
+
+#[test]
+fn second_silent_canary_stops_edit() {
+    let mut fleet = edited(SMALLER);
+    fleet.change_every(1, |pod| pod.behavior = Behavior::Disconnects);
+    fleet.run(320);
+    assert_eq!(fleet.count_with("B"), 1);
+    fleet.run(1000);
+    assert_eq!(fleet.count_with("B"), 2);
+}
+
+#[test]
+fn timeout_frees_no_budget() {
+    for behavior in [Behavior::Disconnects, Behavior::LosesNode] {
+        let mut fleet = edited(SMALLER);
+        fleet.run_until(100, |it| it.group().stage == Stage::Proven);
+        fleet.change_every(1, |pod| {
+            if pod.report.row.is_fallback {
+                pod.behavior = behavior;
+            }
+        });
+        fleet.run(1500);
+        assert!(fleet.peak_slots <= SMALLER / 4, "{}", fleet.peak_slots);
+        assert!(!fleet.is_stable("B"));
+    }
+}
+
+#[test]
+fn reload_proceeds_beyond_budget_of_dead_nodes() {
+    let mut fleet = edited(SMALLER);
+    fleet.change_every(3, super::fleet::Pod::die);
+    fleet.run_until(180, |it| it.is_stable("B"));
+    assert_eq!(fleet.count_with("A"), 133);
+}
+
+#[test]
+fn churn_does_not_prolong_trial() {
+    let mut fleet = edited(1000);
+    for second in 0..160 {
+        fleet.pods.remove(1 + second * 5);
+        fleet.add_pod();
+        fleet.tick();
+    }
+    assert!(fleet.is_stable("B"));
+}
+
+#[test]
+fn new_planner_continues_within_budget() {
+    let mut fleet = edited(SMALLER);
+    fleet.change_every(1, |pod| pod.behavior = Behavior::Restarts);
+    while fleet.count_with("B") < SMALLER {
+        assert!(fleet.now.as_secs() < 300);
+        fleet.run(7);
+        fleet.replace_planner();
+    }
+    assert!(fleet.least_available >= SMALLER - SMALLER / 4);
+}
+
+#[test]
+fn frozen_member_delays_no_other_member() {
+    let mut fleet = edited(SMALLER);
+    let lowest = fleet.pods.iter_mut().skip(1).min_by_key(|pod| pod.peer.id);
+    lowest.unwrap().behavior = Behavior::Frozen;
+    fleet.run_until(150, |it| it.count_with("B") == SMALLER - 1);
+    fleet.run(400);
+    assert_eq!(fleet.verdict(), Verdict::Progressing);
+    assert!(matches!(fleet.summary().waiting, Some(Wait::Claim(pods)) if pods.len() == 1));
+}
+
+#[test]
+fn budget_of_one_applies() {
+    let mut fleet = edited(SMALLER);
+    fleet.set_budget(MaxUnavailable::Count(1));
+    fleet.run_until(400, |it| it.count_with("B") > SMALLER / 10 + 5);
+    assert_eq!(fleet.peak_slots, 1);
+}
+
+#[test]
+fn release_holds_edit() {
+    let mut fleet = edited(SMALLER);
+    fleet.run(3);
+    (fleet.workload.template, fleet.workload.update) =
+        (TemplateId::of("new"), Some(Update::Progressing));
+    fleet.run(600);
+    assert_eq!(fleet.count_with("B"), 0);
+    assert!(fleet.group().is_release);
+    assert!(fleet.state_writes <= 15, "{}", fleet.state_writes);
+
+    (fleet.workload.template, fleet.workload.update) = (TemplateId::of("old"), None);
+    fleet.run(60);
+    assert_eq!((fleet.count_with("B"), fleet.verdict()), (0, Verdict::Held));
+    fleet.state = fleet.state.retry().unwrap();
+    fleet.run_until(180, |it| it.is_stable("B"));
+}
+
+#[test]
+fn revert_needs_no_canary() {
+    let mut fleet = edited(SMALLER);
+    fleet.run_until(180, |it| it.is_stable("B"));
+    fleet.edit("A");
+    fleet.run_until(30, |it| it.count_with("A") == SMALLER);
+}
+
+#[test]
+fn broken_member_is_published() {
+    let mut fleet = edited(SMALLER);
+    fleet.pods[7].report.row.outcome = Outcome::Broken;
+    fleet.store(7);
+    fleet.run(60);
+    assert!(fleet.waves().overview.is_harmed);
+    assert_eq!(fleet.count_with("B"), 0);
+    assert_eq!(
+        fleet.summary().waiting,
+        Some(Wait::Secret(vec!["agent-8".into()]))
+    );
+}
+
+#[test]
+fn planner_resigns_despite_want_of_dead_member() {
+    let mut fleet = Fleet::new(SMALLER);
+    fleet.pods[7].die();
+    fleet.pods[7].report.wants = vec![Permit {
+        access: Access::Restart,
+        edit: None,
+    }];
+    fleet.store(7);
+    fleet.run_until(120, Fleet::has_resigned);
+}
+
+#[test]
+fn missing_report_causes_audit_and_no_success() {
+    let mut fleet = Fleet::new(SIZE);
+    assert_eq!(fleet.verdict(), Verdict::Complete);
+    fleet.delete_shard_of(7);
+    assert_eq!(fleet.verdict(), Verdict::Progressing);
+    assert!(matches!(fleet.summary().waiting, Some(Wait::Reports(_))));
+    fleet.run_until(6, |it| it.waves().audit == 1);
+}
+
+#[test]
+fn pods_with_equal_short_ids_are_distinct() {
+    let mut fleet = edited(SMALLER);
+    let twin = PodId::long(&format!("{}-ffff-4fff", fleet.pods[1].peer.id.short()));
+    assert_eq!(twin.short(), fleet.pods[1].peer.id.short());
+    (fleet.pods[2].peer.id, fleet.pods[2].behavior) = (twin, Behavior::Frozen);
+    fleet.store(2);
+    fleet.run(400);
+    assert_eq!(
+        (fleet.count_with("A"), fleet.verdict()),
+        (1, Verdict::Progressing)
+    );
+}
+
+#[test]
+fn planner_removes_reports_of_deleted_pods() {
+    let mut fleet = Fleet::new(SMALLER);
+    fleet.pods.truncate(300);
+    fleet.workload.replicas = 300;
+    fleet.run(20);
+    assert_eq!(
+        fleet.stored_ids().len(),
+        SMALLER,
+        "an endpoint can appear late"
+    );
+    fleet.run_until(30, Fleet::has_resigned);
+    assert_eq!(
+        fleet.stored_ids(),
+        fleet.pods.iter().map(|it| it.peer.id).collect()
+    );
+}
+
+#[test]
+fn group_shrinks_below_150_with_its_rows() {
+    let mut fleet = edited(SMALLER);
+    fleet.pods.truncate(150);
+    fleet.workload.replicas = 150;
+    fleet.run_until(60, |it| it.count_with("B") > 1);
+    fleet.pods.pop();
+    fleet.workload.replicas = 149;
+    fleet.run_until(10, |it| !it.state.is_large());
+    for pod in &fleet.pods {
+        assert_eq!(fleet.group().rows[&pod.peer.id.short()], pod.report.row);
+    }
+    assert_eq!(fleet.group().stage, Stage::Canary);
+}
