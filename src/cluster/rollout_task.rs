@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use kubesup_rollout::{Owner, Request, Response, RolloutWatchUpdate, WorkloadRef};
 use kubesup_service::{RolloutEvent, RolloutRequest};
+use kubesup_state::WatchKey;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
@@ -30,51 +31,120 @@ pub async fn run(
     events: mpsc::Sender<RolloutEvent>,
     freshness: watch::Sender<Freshness>,
 ) {
-    if let Some(RolloutRequest::Watch {
-        service,
-        group,
-        owner,
-    }) = requests.recv().await
-    {
+    let mut next = requests.recv().await;
+    while let Some(request) = next {
+        let RolloutRequest::Watch {
+            service,
+            group,
+            owner,
+        } = request
+        else {
+            next = requests.recv().await;
+            continue;
+        };
         let rollout = GroupRollout::new(connection.client(), &namespace, &service, &group);
-        let has_written = Notify::new();
-        let report_owner = |owner| async {
-            let _service_exited = events.send(RolloutEvent::Workload(owner)).await;
-        };
-        let watching_owner = async {
-            let Some(reference) = &owner else {
-                return report_owner(Owner::None).await;
-            };
-            let workloads = Workloads::new(connection.client(), &namespace);
-            workloads
-                .watch(
-                    reference,
-                    connection.clone(),
-                    freshness.clone(),
-                    report_owner,
-                )
-                .await;
-        };
+        let (has_written, owner) = (Notify::new(), owner.as_ref());
+        let (wants_owner_tx, wants_owner) = watch::channel(true);
+        let watching_owner = observe_owner(
+            owner,
+            wants_owner,
+            &connection,
+            &namespace,
+            &freshness,
+            &events,
+        );
         let watching = observe(&rollout, &connection, &freshness, &has_written, &events);
-        let serving = async {
-            while let Some(RolloutRequest::Send {
+        let serving = serve(
+            &rollout,
+            owner,
+            &mut requests,
+            &wants_owner_tx,
+            &has_written,
+            &events,
+        );
+        // Boxed, so that a Pod without a rollout does not pay for the large futures.
+        next = tokio::select! {
+            _ = Box::pin(futures::future::join(watching, watching_owner)) => None,
+            next = Box::pin(serving) => next,
+        };
+        forget_watch(&freshness, &rollout.watch_key());
+        if let Some(reference) = owner {
+            forget_watch(&freshness, &WatchKey::Workload(reference.clone()));
+        }
+    }
+    std::future::pending::<()>().await;
+}
+
+/// Serves the requests for one group. Returns the request that replaces the group, or `None` if the service has exited.
+async fn serve(
+    rollout: &GroupRollout,
+    owner: Option<&WorkloadRef>,
+    requests: &mut mpsc::Receiver<RolloutRequest>,
+    wants_owner: &watch::Sender<bool>,
+    has_written: &Notify,
+    events: &mpsc::Sender<RolloutEvent>,
+) -> Option<RolloutRequest> {
+    loop {
+        match requests.recv().await? {
+            RolloutRequest::Send {
                 number,
                 request,
                 config_maps,
-            }) = requests.recv().await
-            {
+            } => {
                 let is_write = matches!(request, Request::Write(_));
-                let response = send(&rollout, request, &config_maps, owner.as_ref()).await;
+                let response = send(rollout, request, &config_maps, owner).await;
                 let _service_exited = events.send(RolloutEvent::Response(number, response)).await;
                 if is_write {
                     has_written.notify_one();
                 }
             }
-        };
-        // Boxed, so that a Pod without a rollout does not pay for the large futures.
-        Box::pin(futures::future::join3(watching, watching_owner, serving)).await;
+            RolloutRequest::WatchWorkload(is_wanted) => _ = wants_owner.send_replace(is_wanted),
+            next @ (RolloutRequest::Watch { .. } | RolloutRequest::Unwatch) => return Some(next),
+        }
     }
-    std::future::pending::<()>().await;
+}
+
+/// Reports the workload while `is_wanted` is true. Each change of that value starts a new watch, or stops the watch.
+async fn observe_owner(
+    owner: Option<&WorkloadRef>,
+    mut is_wanted: watch::Receiver<bool>,
+    connection: &Connection,
+    namespace: &str,
+    freshness: &watch::Sender<Freshness>,
+    events: &mpsc::Sender<RolloutEvent>,
+) {
+    let workloads = Workloads::new(connection.client(), namespace);
+    let report = |owner| async {
+        let _service_exited = events.send(RolloutEvent::Workload(owner)).await;
+    };
+    loop {
+        let watches = *is_wanted.borrow_and_update();
+        let watching = async {
+            match (owner, watches) {
+                (Some(reference), true) => {
+                    let (connection, freshness) = (connection.clone(), freshness.clone());
+                    workloads
+                        .watch(reference, connection, freshness, report)
+                        .await;
+                }
+                (Some(reference), false) => {
+                    forget_watch(freshness, &WatchKey::Workload(reference.clone()));
+                }
+                (None, true) => report(Owner::None).await,
+                (None, false) => {}
+            }
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            () = watching => {}
+            changed = is_wanted.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+/// Removes a stopped watch from the status and the metrics, which would otherwise report it as stale.
+fn forget_watch(freshness: &watch::Sender<Freshness>, key: &WatchKey) {
+    freshness.send_if_modified(|all| all.watches.remove(key).is_some());
 }
 
 /// Reports the state until the future is dropped. While the [`Activity`] is high, periodic reads replace the watch.

@@ -38,6 +38,10 @@ pub struct Group<'a> {
     pub service_config: Option<ServiceConfig<'a>>,
     pub local_member_id: String,
     pub population: BTreeMap<String, Member>,
+    /// `true` if `population` omits the other members, because the group is too large for each member to watch them.
+    /// Otherwise absent, as in Habitat.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub omits_peers: bool,
     pub update_leader_id: Option<String>,
     pub changed_service_files: Vec<String>,
     pub service_files: BTreeMap<String, ServiceFile>,
@@ -105,6 +109,7 @@ impl<'a> Census<'a> {
                 value,
             }),
             service_files: service_files(service),
+            omits_peers: service.cluster_state.omits_peers,
             ..Group::new(&local_group, population, &local_member_id)
         };
         let bound = service
@@ -169,6 +174,7 @@ impl Group<'_> {
             service_config: None,
             local_member_id: local_member_id.to_owned(),
             population,
+            omits_peers: false,
             update_leader_id: None,
             changed_service_files: Vec::new(),
             service_files: BTreeMap::new(),

@@ -19,6 +19,10 @@ pub(super) struct MembersBody<'a> {
     /// The members, starting with the local member.
     members: Vec<MemberBody<'a>>,
     omitted_members: usize,
+    /// `true` if only the local member is listed, because the group is too large for each member to watch its peers.
+    /// Otherwise absent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    omits_peers: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -82,6 +86,7 @@ impl<'a> MembersBody<'a> {
             .collect();
         MembersBody {
             omitted_members: observed.members.len().saturating_sub(members.len()),
+            omits_peers: observed.omits_peers,
             members,
         }
     }

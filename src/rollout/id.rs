@@ -163,7 +163,7 @@ impl PodId {
     }
 
     /// Returns a number below `range` that is evenly distributed among Pods, and differs for each `round`.
-    pub(crate) fn lot(self, round: u64, range: usize) -> usize {
+    pub fn lot(self, round: u64, range: usize) -> usize {
         let Digest(hash) = Digest::of([&self.0.to_be_bytes()[..], &round.to_be_bytes()]);
         usize::try_from(hash % range.max(1) as u64).unwrap_or(0)
     }

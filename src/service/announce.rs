@@ -28,6 +28,29 @@ pub struct PodEvent {
     pub text: String,
 }
 
+/// The reasons of the Events that one edit or one release causes on every Pod of a group.
+const SHARED_REASONS: [&str; 10] = [
+    "ConfigurationAccepted",
+    "ConfigurationRejected",
+    "InputIgnored",
+    "ProgramRestarted",
+    "ProgramStarted",
+    "Reconfigured",
+    "RolledBack",
+    "StartedOffline",
+    "Stopping",
+    "WaitingForDependency",
+];
+
+impl PodEvent {
+    /// Returns whether this Pod writes the Event. In a large group, only a few Pods write the Events that all Pods have
+    /// in common.
+    pub fn is_written_by(&self, snapshot: &Snapshot) -> bool {
+        let rollout = snapshot.rollout.as_ref();
+        !(rollout.is_some_and(|it| it.omits_shared_events) && SHARED_REASONS.contains(&self.reason))
+    }
+}
+
 /// The maximum length of an Event message, in bytes.
 ///
 /// The API server accepts at most 1,024 bytes.

@@ -22,6 +22,7 @@ mod ignored_check;
 mod intake;
 mod message;
 mod min_members;
+mod peers;
 mod pipeline;
 mod program_results;
 mod revisions;
@@ -92,6 +93,8 @@ pub(crate) struct Configuration {
     /// The time before which the kubelet's verdict can describe the previous process.
     stale_probe_until: Option<Duration>,
     admission: Admission,
+    /// The last rendered ConfigMaps whose templates read the peers, even if they are not on disk.
+    peer_reader: Option<ConfigMapRevisionId>,
     /// Whether any files have passed the check in this container.
     has_passed_check: bool,
     ignored_check: IgnoredCheck,
@@ -130,6 +133,7 @@ impl Configuration {
             without_effect: None,
             stale_probe_until: None,
             admission: Admission::default(),
+            peer_reader: None,
             has_passed_check: false,
             ignored_check: IgnoredCheck::Never,
             secret_changes: 0,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kubesup_settings::cache::OFFLINE_TIMEOUT;
 use kubesup_state::{
-    CachedState, ObservedState, PodTermination, Store, WatchError, WatchKey, WatchUpdate,
+    CachedState, ObservedState, PeerMode, PodTermination, Store, WatchError, WatchKey, WatchUpdate,
 };
 
 use crate::cache::{LoadedCache, PreviousContainer};
@@ -150,6 +150,15 @@ impl Observer {
     pub(crate) fn read_replicas(&mut self, reads: bool, outputs: &mut Vec<Output>) {
         self.store.read_replicas(reads);
         self.refresh(outputs);
+    }
+
+    /// Sets how to use the EndpointSlices of the peer Service. Returns whether the mode has changed.
+    pub(crate) fn set_peer_mode(&mut self, mode: PeerMode, outputs: &mut Vec<Output>) -> bool {
+        let has_changed = self.store.set_peer_mode(mode);
+        if has_changed {
+            self.refresh(outputs);
+        }
+        has_changed
     }
 
     fn refresh(&mut self, outputs: &mut Vec<Output>) {

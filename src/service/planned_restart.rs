@@ -78,7 +78,8 @@ impl WavePosition {
                 .count()
                 >= wave_size,
             is_serving: me.is_some_and(|me| me.serving),
-            has_ready_peer: others().any(|other| is_available(&other)),
+            // A group that is too large to list has other members.
+            has_ready_peer: state.omits_peers || others().any(|other| is_available(&other)),
         }
     }
 }

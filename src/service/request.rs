@@ -8,6 +8,8 @@ use kubesup_render::error::ConfigErrors;
 use kubesup_render::package::BasePackage;
 use kubesup_render::renderer::{RenderedConfig, Renderer, ReplicaUse};
 use kubesup_render::roles::Roles;
+use kubesup_render::template::PeerUse;
+use kubesup_render::template::context::ZONE_LABEL;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_state::{BoundLeader, ClusterState, Replicas};
@@ -32,12 +34,14 @@ pub struct RenderRequest {
 /// The result of a render request.
 #[derive(Debug)]
 pub struct RenderResult {
-    /// The rendered configuration or all errors. `None` if a Lease or the StatefulSet must be read first.
+    /// The rendered configuration or all errors. `None` if a Lease, the StatefulSet or the peers must be read first.
     pub config: Option<Result<RenderedConfig, ConfigErrors>>,
     /// Whether the templates read the leaders of bound groups. `None` if no binds exist or the templates are invalid.
     pub reads_leaders: Option<bool>,
     /// Whether the package needs the replica count. `None` if the Pod has no StatefulSet or the templates are invalid.
     pub reads_replicas: Option<bool>,
+    /// Whether the templates read the EndpointSlices of the peer Service. Always `false` without `rollout: canary`.
+    pub reads_peers: bool,
 }
 
 /// The purpose of a render.
@@ -71,6 +75,7 @@ impl RenderRequest {
                     config: Some(Err(errors.clone())),
                     reads_leaders: None,
                     reads_replicas: None,
+                    reads_peers: false,
                 };
             }
         };
@@ -93,7 +98,16 @@ impl RenderRequest {
         let may_wait = *purpose == Purpose::Change;
         let waits =
             may_wait && (lacks_replicas || (reads_leaders == Some(true) && has_unread_leader()));
+        let reads_peers = settings.rollout_state_name().is_some()
+            && match renderer.peer_use(cluster_state, base, settings) {
+                Some(PeerUse::Members) => true,
+                Some(PeerUse::Zone) => !pod.labels.contains_key(ZONE_LABEL),
+                Some(PeerUse::Nothing) | None => false,
+            };
+        // No purpose justifies files with an incomplete list of members.
+        let waits = waits || (reads_peers && cluster_state.omits_peers);
         RenderResult {
+            reads_peers,
             config: (!waits).then(|| {
                 let config = renderer.make_for(*roles, cluster_state, base, settings, paths)?;
                 match purpose {

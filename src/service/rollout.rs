@@ -4,6 +4,7 @@
 //! the facts to the member, and passes its grant to the configuration.
 
 mod status;
+mod watches;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +16,10 @@ use kubesup_rollout::{
     Local, Member, MemberConfig, MemberHealth, Owner, PodId, Request, Response, RolloutError,
     RolloutWatchUpdate, Scope, TemplateHash, WorkloadRef,
 };
-use kubesup_settings::{Settings, private};
-use kubesup_state::{ClusterState, Members, ObservedState, References, WatchError, WatchErrorKind};
+use kubesup_settings::private;
+use kubesup_state::{ClusterState, Members, References, WatchError, WatchErrorKind};
 pub use status::RolloutStatus;
+use watches::GroupWatch;
 
 use crate::configuration::{self, Configuration, Facts, Report, Revision};
 use crate::error::{RevisionError, Rollback};
@@ -26,7 +28,7 @@ use crate::{HandoverRecord, LogRecord, Output, config_maps, policy};
 /// An operation on the group's rollout state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RolloutRequest {
-    /// Watch the state of this group. This is the first request, and is sent once.
+    /// Watch the state of this group. This is the first request. A later one replaces the group.
     Watch {
         /// The peer Service.
         service: String,
@@ -35,6 +37,10 @@ pub enum RolloutRequest {
         /// The workload that owns this Pod. Respond with [`RolloutEvent::Workload`].
         owner: Option<WorkloadRef>,
     },
+    /// Stop all watches, because the settings changed before the first start and no longer name a group.
+    Unwatch,
+    /// Stop or resume the watch of the workload. After resuming, respond with [`RolloutEvent::Workload`] again.
+    WatchWorkload(bool),
     /// Send a request once, and respond with [`RolloutEvent::Response`].
     Send {
         /// The ID that the response carries.
@@ -65,6 +71,7 @@ pub enum RolloutEvent {
 pub(super) struct Rollout {
     /// Whether this Pod takes turns with a group.
     has_joined: bool,
+    watch: Option<GroupWatch>,
     /// `None` until the latest revision is known. In a group, that revision must be up to date.
     member: Option<(MemberConfig, Member)>,
     /// The last report to the member.
@@ -95,26 +102,10 @@ pub(super) struct Rollout {
 }
 
 impl Rollout {
-    /// Starts to watch the rollout state, if the settings require that. Returns whether they do.
-    pub(super) fn join(
-        &mut self,
-        settings: &Settings,
-        observed: &ObservedState,
-        outputs: &mut Vec<Output>,
-    ) -> bool {
-        if settings.rollout_state_name().is_none() {
-            return false;
-        }
-        let Some(service) = settings.service.clone() else {
-            return false;
-        };
-        outputs.push(Output::Rollout(RolloutRequest::Watch {
-            service,
-            group: settings.group.clone(),
-            owner: observed.pod.as_ref().and_then(|pod| pod.owner.clone()),
-        }));
-        self.has_joined = true;
-        true
+    /// Takes part in the watched group, once the startup settings are fixed. Returns whether there is such a group.
+    pub(super) fn join(&mut self) -> bool {
+        self.has_joined = self.watch.is_some();
+        self.has_joined
     }
 
     /// Keeps the record of the previous container for the member.
@@ -132,7 +123,8 @@ impl Rollout {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Duration> {
-        self.due
+        let size_deadline = self.watch.as_ref().and_then(|it| it.size_deadline);
+        self.due.into_iter().chain(size_deadline).min()
     }
 
     /// Returns the facts for the member of the next container, if it needs any.
@@ -167,6 +159,10 @@ impl Rollout {
         let input = match event {
             RolloutEvent::Response(number, response) => {
                 (number == self.request).then_some(protocol::Input::Response(response))
+            }
+            // The event can be from a watch that has been stopped since.
+            RolloutEvent::Workload(_) if self.watch.as_ref().is_none_or(|it| !it.has_workload) => {
+                None
             }
             RolloutEvent::Workload(owner) => {
                 self.owner = Some(owner.clone());
@@ -222,7 +218,7 @@ impl Rollout {
         self.latest = Some(latest.config_maps.id());
         let progress = configuration.progress();
         if self.has_joined {
-            self.report_peers(state, facts, outputs);
+            self.report_peers(state, is_new_member, facts, outputs);
         }
         let local = self.local_report(configuration, latest, facts, progress.as_ref(), wants_slot);
         if is_new_member {
@@ -315,14 +311,26 @@ impl Rollout {
         true
     }
 
-    fn report_peers(&mut self, state: &ClusterState, facts: &Facts<'_>, outputs: &mut Vec<Output>) {
-        let previous = self.peers.replace(Arc::clone(&state.members));
-        if previous.is_some_and(|previous| Arc::ptr_eq(&previous, &state.members)) {
+    /// Sends the peers to a member that wants them, if they have changed and their watch has synced.
+    fn report_peers(
+        &mut self,
+        state: &ClusterState,
+        is_new_member: bool,
+        facts: &Facts<'_>,
+        outputs: &mut Vec<Output>,
+    ) {
+        let is_wanted = is_new_member || self.member().is_some_and(|it| it.watches().peers);
+        let Some(members) = facts.store.listed_members().filter(|_| is_wanted) else {
+            self.peers = None;
+            return;
+        };
+        let previous = self.peers.replace(Arc::clone(members));
+        if previous.is_some_and(|previous| Arc::ptr_eq(&previous, members)) {
             return;
         }
         // The cluster state always contains this member.
         let unlisted = (!facts.store.is_listed()).then(|| state.pod.member_id());
-        let members = state.members.values();
+        let members = members.values();
         let listed = members.filter(|member| Some(&*member.member_id) != unlisted.as_deref());
         let peers = protocol::Input::Peers(listed.map(|member| member.peer()).collect());
         self.send(peers, facts.now(), outputs);
@@ -380,10 +388,9 @@ impl Rollout {
                 .then(|| facts.program.stop_timeout()),
             leader: facts.leadership.leader_term().is_some(),
             promotion: facts.leadership.promotion(facts.program),
+            is_ready: facts.store.is_pod_ready(),
+            needs_peers: configuration.needs_peers(),
             terminating: facts.observed.termination.is_some(),
-            is_ready: false,
-            // The service always watches its peers, which keeps its group from becoming large.
-            needs_peers: true,
         }
     }
 
@@ -458,6 +465,10 @@ impl Rollout {
             });
         }
         self.due = member.next_deadline(now);
+        if !member.watches().peers {
+            self.peers = None;
+        }
+        self.follow_watches(outputs);
         self.refresh_status();
     }
 }

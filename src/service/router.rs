@@ -27,7 +27,8 @@ mod views;
 use std::time::Duration;
 
 use kubesup_lifecycle::suitability::SuitabilityHook;
-use kubesup_lifecycle::{Event, Lifecycle};
+use kubesup_lifecycle::{Drained, Event, Lifecycle};
+use kubesup_state::PeerMode;
 
 use crate::blocker_log::{BlockerLog, RejectionLog};
 use crate::configuration::{self, Configuration, RestartTurn};
@@ -71,6 +72,8 @@ pub struct Service {
     rejection_log: RejectionLog,
     pub(crate) election_mode: ElectionMode,
     pub(crate) drains: DrainMode,
+    /// Whether a drain waits for this Pod's own status, because the group is too large to list the endpoints.
+    drains_by_status: bool,
     /// The additional stop signals that were last sent to the supervisor.
     stop_signals: Vec<i32>,
     /// The time of the current or the last step.
@@ -85,8 +88,12 @@ impl Service {
             Configuration::new(params.settings, params.base, params.variables, params.http);
         let mut leadership = Leadership::new();
         leadership.set_input_source(InputSource::Cached);
+        let mut store = params.store;
+        if matches!(params.election_mode, ElectionMode::Group { .. }) {
+            store.set_peer_mode(PeerMode::Deferred);
+        }
         Service {
-            observer: Observer::new(params.store),
+            observer: Observer::new(store),
             lifecycle: Lifecycle::new(policy(configuration.settings(), None, None)),
             configuration,
             leadership,
@@ -101,6 +108,7 @@ impl Service {
             rejection_log: RejectionLog::default(),
             election_mode: params.election_mode,
             drains: params.drains,
+            drains_by_status: false,
             stop_signals: Vec::new(),
             clocks: Clocks::default(),
             outputs: Vec::new(),
@@ -120,6 +128,7 @@ impl Service {
         self.handle_input(input);
         let now = self.now();
         self.observer.tick(now, &mut self.outputs);
+        self.follow_group_size();
         self.follow_termination();
         if self.lifecycle.next_deadline().is_some_and(|at| at <= now) {
             self.feed(Event::Tick);
@@ -161,9 +170,44 @@ impl Service {
         self.feed(Event::Election(self.leadership.progress(self.clocks)));
         let has_configured = self.configure(configuration::Input::Tick);
         let has_granted = self.advance_rollout();
+        let has_resized = self.follow_group_size();
+        self.follow_own_status();
         self.report_verification();
         // The configuration must follow a new grant before the program restarts.
-        has_granted || self.gate_restart() || self.resume_control_requests() || has_configured
+        has_granted
+            || self.gate_restart()
+            || self.resume_control_requests()
+            || has_configured
+            || has_resized
+    }
+
+    /// Watches the peers only if the group is small or this Pod needs them. Returns whether that has changed.
+    fn follow_group_size(&mut self) -> bool {
+        if !matches!(self.election_mode, ElectionMode::Group { .. }) {
+            return false;
+        }
+        let (now, observed) = (self.now(), self.observer.observed());
+        if !self.configuration.is_pinned() {
+            // The first cluster state depends on the size of the group.
+            let settings = observed.startup_settings.as_deref();
+            let settings = settings.or(observed.settings.as_deref());
+            let settings = settings.filter(|_| !self.configuration.is_task(observed));
+            self.rollout
+                .watch(settings, observed, now, &mut self.outputs);
+        }
+        let needs_peers = self.configuration.needs_peers();
+        let mode = self.rollout.peer_mode(needs_peers, observed, now);
+        self.observer.set_peer_mode(mode, &mut self.outputs)
+    }
+
+    /// Ends a drain without EndpointSlices once this Pod is terminating or not ready. Its endpoints follow that status.
+    fn follow_own_status(&mut self) {
+        let is_serving =
+            self.observer.store().is_pod_ready() && self.observer.termination().is_none();
+        if self.drains_by_status && !is_serving {
+            self.drains_by_status = false;
+            self.feed(Event::Drained(Drained::Gone));
+        }
     }
 
     /// Reports to the rollout, and passes its decisions to the configuration. Returns whether they have changed.

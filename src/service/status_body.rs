@@ -217,7 +217,7 @@ pub struct RolloutBody {
     pub errors: Vec<String>,
     /// The members, sorted by name.
     pub members: Vec<RolloutMemberBody>,
-    /// The number of omitted members.
+    /// The number of omitted members. A member of a large group lists only itself.
     #[serde(skip_serializing_if = "is_zero")]
     pub omitted_members: usize,
 }

@@ -49,7 +49,7 @@ pub use replicas::{Replicas, ReplicasError, ordinal};
 use serde::{Deserialize, Serialize};
 pub use sources::{Object, Part, Parts, References, Sources};
 pub use spec::{Selector, WatchSpec};
-pub use store::Store;
+pub use store::{PeerMode, Store};
 
 /// A change to the objects of a watch.
 #[derive(Debug, Clone, PartialEq)]
@@ -217,6 +217,9 @@ pub struct ClusterState {
     /// All members of the group by `member_id`, including terminating members. Always contains this member.
     #[serde(with = "members::serialize")]
     pub members: Arc<Members>,
+    /// Whether `members` has only this member, because the group is too large for each member to watch its peers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omits_peers: bool,
     /// The content of the ConfigMaps and Secrets. Cluster states with equal content share the allocation.
     pub inputs: Arc<Inputs>,
     /// The bound groups, by bind name.
@@ -248,6 +251,7 @@ impl ClusterState {
         self.election == other.election
             && self.pod == other.pod
             && self.members == other.members
+            && self.omits_peers == other.omits_peers
             && self.binds == other.binds
             && self.watched == other.watched
     }

@@ -200,6 +200,22 @@ pub fn join<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) -> Memb
     members
 }
 
+/// Returns only this member, with the names and conditions that its endpoint would have.
+pub fn alone(own: &LocalPod, is_ready: bool) -> Members {
+    let mut me = local_member(own);
+    if own.subdomain.is_none() {
+        let names = Names {
+            hostname: &own.name,
+            ..me.names.unpack()
+        };
+        me.names = names.pack(&own.ips.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+    me.serving = is_ready;
+    me.terminating = own.terminating;
+    me.ready = is_ready && !own.terminating;
+    Members::from([(Arc::clone(&me.member_id), Arc::new(me))])
+}
+
 /// Returns the merged members in the slices of any Service, without adding this member.
 pub fn join_slices<'a>(slices: impl Iterator<Item = &'a Slice>, own: &LocalPod) -> Members {
     let mut members = Members::new();

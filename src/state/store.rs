@@ -8,6 +8,7 @@ mod assemble;
 mod build;
 mod env;
 mod objects;
+mod peers;
 mod restored;
 
 use std::cell::OnceCell;
@@ -19,6 +20,7 @@ use build::CollectedInputs;
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_settings::{Layers, Settings};
 use objects::watch;
+pub use peers::PeerMode;
 use restored::RestoredState;
 
 use super::binds::BindStore;
@@ -44,6 +46,7 @@ pub struct Store {
     /// The members, cached until the slices or this Pod change, so that the cost of a configuration edit is independent
     /// of group size.
     members: OnceCell<Arc<Members>>,
+    peer_mode: PeerMode,
     config_maps: BTreeMap<String, Watched>,
     secrets: BTreeMap<String, Watched>,
     /// The inputs built from the previous two fields. Any update invalidates them, except a change to EndpointSlices,
@@ -108,6 +111,7 @@ impl Store {
             pod: PodState::Unknown,
             slices: BTreeMap::new(),
             members: OnceCell::new(),
+            peer_mode: PeerMode::default(),
             config_maps: BTreeMap::new(),
             secrets: BTreeMap::new(),
             gathered: OnceCell::new(),
@@ -222,12 +226,8 @@ impl Store {
     pub fn required_watches(&self) -> BTreeSet<WatchKey> {
         let mut required_watches = BTreeSet::from([WatchKey::Pod]);
         required_watches.extend(self.stateful_set_watch());
+        required_watches.extend(self.slices_watch());
         if let Some(settings) = &self.effective {
-            required_watches.extend(settings.service.iter().map(|service| {
-                WatchKey::EndpointSlices {
-                    service: service.clone(),
-                }
-            }));
             // The objects in use stay up to date while new references are incomplete.
             let latest = References::of(settings);
             let in_use = self

@@ -104,5 +104,6 @@ fn failed(reason: &str) -> RenderResult {
         config: Some(Err(ConfigErrors::of(ConfigErrorKind::Internal, [reason]))),
         reads_leaders: None,
         reads_replicas: None,
+        reads_peers: false,
     }
 }

@@ -68,6 +68,7 @@ pub(super) async fn run(
             } else if may_write {
                 pod_events.extend(warnings.events(&snapshot));
             }
+            pod_events.retain(|event| event.is_written_by(&snapshot));
             pod_events
         };
         for pod_event in pod_events {

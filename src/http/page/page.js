@@ -421,7 +421,8 @@ function membersSection([body, revision, ready, selectors]) {
   const [rows, footer] = limitRows('members', members, body.omitted_members, '/census');
   const hasRoles = members.some(member => member.role);
   const columns = [['Name', ''], ['Address', 'mono'], ...hasRoles ? [['Role', 'compact']] : [], ['State', 'compact']];
-  return [el('p', {class: 'spaced muted'}, counts.filter(([count]) => count).map(([count, label]) => `${count} ${label}`).join(', ')),
+  const large = 'Only this Pod is shown, because the members of a large group do not watch each other.';
+  return [el('p', {class: 'spaced muted'}, body.omits_peers ? large : counts.filter(([count]) => count).map(([count, label]) => `${count} ${label}`).join(', ')),
     table('Members', columns, rows.map(member => [
       [member.name, member.is_self && el('small', null, ' this Pod', revision && [', ', code(revision)])],
       el('span', {class: member.address.length > 15 ? null : 'nowrap'}, member.address),

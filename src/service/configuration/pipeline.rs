@@ -111,6 +111,7 @@ impl Configuration {
             is_partial,
             reads_leaders: None,
             reads_replicas: None,
+            reads_peers: false,
             is_checked: false,
             repeats_check: false,
             since: now,
@@ -176,6 +177,10 @@ impl Configuration {
         }
         update.reads_leaders = result.reads_leaders;
         update.reads_replicas = result.reads_replicas;
+        update.reads_peers = result.reads_peers;
+        if let Err(error) = self.track_peer_use(&update) {
+            return self.reject(update, error, facts);
+        }
         let Some(result) = result.config else {
             return self.block(update);
         };
@@ -580,7 +585,7 @@ impl Configuration {
         self.delivered = Some(update);
     }
 
-    /// Records an update that must wait for a bind, for the leader of a bound group, or for a restart.
+    /// Records an update that must wait for a bind, for the leader of a bound group, for the peers, or for a restart.
     fn block(&mut self, update: DiskUpdate) {
         self.updater.record_unwritten(&update, None, None);
         if let Some(candidate) = update.candidate {

@@ -153,6 +153,11 @@ impl Revisions {
         self.grant.as_ref()?.stable
     }
 
+    /// See [`Grant::forbids_peers`].
+    pub(crate) fn forbids_peers(&self) -> bool {
+        self.grant.as_ref().is_some_and(|it| it.forbids_peers)
+    }
+
     /// Returns whether the rollout needs the program to be checked often.
     pub(crate) fn checks_often(&self) -> bool {
         self.grant.as_ref().is_some_and(|it| it.checks_often)

@@ -44,6 +44,11 @@ impl Configuration {
         self.current.settings()
     }
 
+    /// Returns whether the startup settings are fixed.
+    pub(crate) fn is_pinned(&self) -> bool {
+        self.current.is_pinned()
+    }
+
     /// Returns the settings that changed on this Pod after startup and require a container restart.
     pub(crate) fn pending_settings(&self, observed: &ObservedState) -> Vec<String> {
         self.current.pending(observed)

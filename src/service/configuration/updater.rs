@@ -67,6 +67,8 @@ pub(crate) struct DiskUpdate {
     pub(crate) reads_leaders: Option<bool>,
     /// Whether the package needs the replica count, once rendered.
     pub(crate) reads_replicas: Option<bool>,
+    /// Whether the templates read the EndpointSlices of the peer Service, once rendered.
+    pub(crate) reads_peers: bool,
     /// Whether the files have passed the check.
     pub(crate) is_checked: bool,
     /// Whether the check only tests the files on disk again, so that its failure rejects nothing.

@@ -61,7 +61,10 @@ pub fn between(old: Option<&ClusterState>, new: &ClusterState) -> Vec<Difference
     match old {
         Some(old) => {
             cluster.pod(old, new);
-            cluster.members(ENDPOINT_SLICES, &old.members, &new.members);
+            // No Pod joins or leaves when a large group stops listing its members.
+            if !old.omits_peers && !new.omits_peers {
+                cluster.members(ENDPOINT_SLICES, &old.members, &new.members);
+            }
             cluster.binds(old, new);
             cluster.maps("watched files", &old.watched, &new.watched);
             edits.documents(&old.inputs.config, &new.inputs.config);

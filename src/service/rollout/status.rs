@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kubesup_rollout::{ConfigMapRevision, Edits, Event, Failure, Group, MemberSummary, Slot};
+use kubesup_rollout::{
+    ConfigMapRevision, Edits, Event, Failure, Group, MemberSummary, PodId, Slot,
+};
 use kubesup_settings::{printable, truncate};
 use kubesup_state::RevisionId;
 
@@ -20,6 +22,16 @@ use crate::{LogRecord, Output};
 /// A rollout causes two Events, and takes at least one stability window.
 const MAX_EVENTS: usize = 8;
 
+/// The average number of members of a large group that write the Events which all members have in common.
+///
+/// The probability that no member writes them is then 1 in 20,000.
+const EVENT_WRITERS: usize = 10;
+
+/// Returns whether a member is among the writers of a group with this many Pods. The random UID decides.
+fn writes_shared_events(id: PodId, desired: usize) -> bool {
+    id.lot(0, desired) < EVENT_WRITERS
+}
+
 /// The rollout as this member last observed it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct RolloutStatus {
@@ -27,6 +39,8 @@ pub struct RolloutStatus {
     pub body: RolloutBody,
     /// The most recent Events of this member, each with a sequence number that starts at 1.
     pub events: VecDeque<(u64, PodEvent)>,
+    /// Whether this member leaves the Events that concern the whole group to other members.
+    pub(crate) omits_shared_events: bool,
     /// Why the latest revision is not accepted, if it has failed.
     latest_failure: Option<FailureBody>,
 }
@@ -186,6 +200,11 @@ impl Rollout {
             .filter(|_| attempted != latest)
             .map(|it| it.1);
         let waiting = summary.waiting;
+        // The summary of a large group lists only this member.
+        let desired = summary.progress.map(|it| it.desired);
+        status.omits_shared_events =
+            desired.is_some_and(|it| !writes_shared_events(config.long_id, it));
+        let listed = summary.members.len().min(kubesup_rollout::MAX_MEMBERS);
         status.body = RolloutBody {
             phase: group.map(|group| group.phase().into()),
             revision: attempted.map(|it| it.to_string()),
@@ -195,7 +214,9 @@ impl Rollout {
             failure: failure.map(|(_, body)| body.message),
             waiting: waiting.as_ref().map(line),
             errors: summary.problems.iter().map(line).collect(),
-            omitted_members: (summary.members.len()).saturating_sub(kubesup_rollout::MAX_MEMBERS),
+            omitted_members: desired
+                .unwrap_or(summary.members.len())
+                .saturating_sub(listed),
             members: (summary.members.into_iter())
                 .take(kubesup_rollout::MAX_MEMBERS)
                 .map(|member| member_body(&member, summary.group.as_ref()))

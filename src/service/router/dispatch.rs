@@ -113,10 +113,11 @@ impl Service {
         let settings = Arc::clone(self.configuration.settings());
         let observed = Arc::clone(self.observer.observed());
         self.recorder.await_record();
-        if matches!(self.election_mode, ElectionMode::Group { .. })
-            && !self.configuration.is_task(&observed)
-            && self.rollout.join(&settings, &observed, &mut self.outputs)
-        {
+        let may_join = matches!(self.election_mode, ElectionMode::Group { .. })
+            && !self.configuration.is_task(&observed);
+        let (group, now) = (may_join.then_some(&*settings), self.now());
+        self.rollout.watch(group, &observed, now, &mut self.outputs);
+        if self.rollout.join() {
             self.configure(configuration::Input::Grant(Grant::default()));
         }
         if settings.rollout == kubesup_settings::RolloutMode::Canary
@@ -249,6 +250,7 @@ impl Service {
                     Command::Decided(_) | Command::Concluded(_) | Command::Ack(_) => {}
                     Command::Finish { code } => self.finish(code),
                     Command::Drain => next = self.begin_drain(),
+                    Command::EndDrain if self.drains_by_status => self.drains_by_status = false,
                     Command::Cleanup {
                         scope: CleanupScope::All,
                         ..
@@ -283,7 +285,12 @@ impl Service {
 
     /// Starts watching this Pod's endpoints. Returns `Drained` immediately if kubesup cannot watch them.
     fn begin_drain(&mut self) -> Option<Event> {
+        let state = self.observer.observed().state.as_ref();
         match (self.drains, self.configuration.current()) {
+            (DrainMode::Yes, Some(_)) if state.is_some_and(|it| it.omits_peers) => {
+                self.drains_by_status = true;
+                None
+            }
             (DrainMode::Yes, Some(current)) => {
                 let uid = current.cluster_state.pod.uid.clone();
                 self.outputs.push(Output::Drain(uid));

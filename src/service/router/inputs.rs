@@ -60,7 +60,7 @@ impl Service {
 
     fn on_rollout_event(&mut self, event: RolloutEvent) {
         if let RolloutEvent::WatchError(error) = &event
-            && let Some(name) = self.settings().rollout_state_name()
+            && let Some(name) = self.rollout.state_name()
         {
             let watch = WatchKey::RolloutState { name };
             self.observer

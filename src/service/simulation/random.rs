@@ -35,6 +35,7 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
     let strategies = [Surge, Surge, Surge, Replace, Replace, Recreate, OnDelete];
     Setup {
         replicas: rng.usize(1..=if has_canary { 5 } else { 2 }),
+        size_limit: None,
         has_canary,
         // The default, and the window of a new project.
         window: secs(rng.choice([30, 10]).unwrap()),
@@ -64,6 +65,7 @@ fn random_setup(rng: &mut fastrand::Rng) -> Setup {
         annotations: &[],
         has_leader: false,
         has_binds: false,
+        lists_peers: false,
         probe: secs(rng.choice([1, 1, 5]).unwrap()),
         latency: Duration::from_millis(rng.choice([0, 5, 50, 300]).unwrap()),
         write_time: Duration::from_millis(rng.choice([0, 2, 20, 100]).unwrap()),

@@ -18,6 +18,7 @@ pub mod objects;
 mod pod;
 mod program;
 mod quirks;
+mod shards;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,11 +39,13 @@ use self::history::History;
 use self::log::Log;
 use self::pod::{Pod, Status};
 use self::program::{NAMES, Template};
+use self::shards::Shards;
 use crate::secs;
 use kubesup_lifecycle::Event;
 use kubesup_render::renderer::Renderer;
 use kubesup_rollout::{
-    Group, MaxUnavailable, Patch, Peer, RolloutPhase, RolloutState, Summary, Verdict,
+    Group, MaxUnavailable, Peer, PodId, Request, RolloutPhase, RolloutState, SizeLimit, Summary,
+    Verdict, Workload,
 };
 use kubesup_service::{Input, Signal};
 
@@ -57,6 +60,8 @@ const FIRST_PENDING_POD: usize = 20;
 )]
 pub struct Setup {
     pub replicas: usize,
+    /// The number of desired Pods above which the group is large, if it is lower than in production.
+    pub size_limit: Option<usize>,
     pub budget: MaxUnavailable,
     pub reload: Reload,
     /// Whether the image has templates and hooks. Otherwise, the Pod sets `files`.
@@ -75,6 +80,8 @@ pub struct Setup {
     pub has_leader: bool,
     /// Whether a template lists the endpoints of two bound Services.
     pub has_binds: bool,
+    /// Whether a template of the image lists the peers. Without the canary, one always does.
+    pub lists_peers: bool,
     /// Whether `rollout` is `canary`.
     pub has_canary: bool,
     /// The `stability-window`.
@@ -102,6 +109,11 @@ pub struct Setup {
 }
 
 impl Setup {
+    fn limit(self) -> SizeLimit {
+        self.size_limit
+            .map_or_else(SizeLimit::default, SizeLimit::for_tests)
+    }
+
     fn has_check_hook(self) -> bool {
         self.has_check && self.has_package && self.prefers_check_hook
     }
@@ -137,6 +149,7 @@ impl Setup {
 
 pub const SETUP: Setup = Setup {
     replicas: 3,
+    size_limit: None,
     budget: MaxUnavailable::Percent(25),
     reload: Reload::Confirming,
     has_package: true,
@@ -148,6 +161,7 @@ pub const SETUP: Setup = Setup {
     min_ready_seconds: 0,
     has_leader: false,
     has_binds: false,
+    lists_peers: false,
     has_canary: true,
     window: secs(30),
     timeout: secs(300),
@@ -216,9 +230,10 @@ pub struct World {
     /// The number of writes, which is also the `resourceVersion`.
     pub version: u32,
     pub stored_copies: BTreeMap<String, Vec<u8>>,
+    pub shards: Shards,
     lease: kubesup_election::Record,
     access: Access,
-    late_writes: Vec<(Duration, Patch)>,
+    late_writes: Vec<(Duration, Request)>,
     scheduled: Vec<(Duration, Change)>,
     /// Whether a dependency of all programs is down.
     has_outage: bool,
@@ -264,7 +279,8 @@ impl World {
             },
             pending_replicas: 0,
             edits: [Edit::Old; NAMES.len()],
-            state: Arc::default(),
+            state: Arc::new(api::with_limit(RolloutState::default(), setup)),
+            shards: Shards::default(),
             version: 0,
             stored_copies: BTreeMap::new(),
             lease: lease::empty(),
@@ -334,7 +350,10 @@ impl World {
 
     pub fn peers(&self) -> Vec<Peer> {
         self.endpoints()
-            .map(|(index, serving, terminating)| pod::peer(index, serving, terminating))
+            .map(|(index, serving, terminating)| Peer {
+                id: PodId::of(&pod::pod_uid(self.setup, index)),
+                ..pod::peer(index, serving, terminating)
+            })
             .collect()
     }
 
@@ -354,8 +373,15 @@ impl World {
 
     pub fn summary(&self) -> Summary {
         let workload = self.spec.is_readable.then(|| self.workload());
-        let secrets = objects::secrets_id(self.setup, self.secret());
-        Summary::new(&self.state, &self.peers(), workload.as_ref(), Some(secrets))
+        self.summary_with(workload)
+    }
+
+    fn summary_with(&self, workload: Option<Workload>) -> Summary {
+        let secrets = Some(objects::secrets_id(self.setup, self.secret()));
+        if self.state.is_large() {
+            return Summary::of_large_group(&self.state, &self.survey(workload), secrets);
+        }
+        Summary::new(&self.state, &self.peers(), workload.as_ref(), secrets)
     }
 
     /// Returns the result of `kubesup rollout status --wait`.
@@ -537,8 +563,8 @@ impl World {
                 }
             }
             Task::Land(index) => {
-                let (_, patch) = self.late_writes.remove(index);
-                self.write(&patch);
+                let (_, request) = self.late_writes.remove(index);
+                self.land(&request);
             }
             Task::Scheduled(index) => {
                 let (_, change) = self.scheduled.remove(index);

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use kubesup_settings::Settings;
 
 use super::restored::RestoredState;
-use super::{PodState, Store};
+use super::{PeerMode, PodState, Store};
 use crate::{
     BoundGroup, BoundLeader, ClusterState, Election, Inputs, LocalPod, Problem, References,
-    Sources, WatchKey, members,
+    Sources, WatchKey,
 };
 
 /// The inputs from ConfigMaps and Secrets, with a problem for each missing object.
@@ -39,8 +39,9 @@ impl Store {
                 pod: self.pod_display_name(),
             });
         }
-        let service = settings.service.as_ref();
-        if let Some(service) = service {
+        if let Some(service) = &settings.service
+            && self.peer_mode() != PeerMode::Omitted
+        {
             self.check_slices(service, others);
         }
         let gathered = self.gathered.get_or_init(|| self.gather(settings));
@@ -64,20 +65,10 @@ impl Store {
         if before.is_none() && !problems.is_empty() {
             return None;
         }
-        let slices = service.map(|name| self.slices.get(name));
-        let join = || {
-            let slices = slices.into_iter().flatten().flat_map(BTreeMap::values);
-            let joined = members::join(slices, own);
-            match &self.state {
-                Some(previous) if *previous.members == joined => Arc::clone(&previous.members),
-                _ => Arc::new(joined),
-            }
-        };
+        let (members, omits_peers) = self.build_members(own, before.map(AsRef::as_ref))?;
         Some(ClusterState {
-            members: Arc::clone(match slices {
-                Some(None) => &before?.members,
-                _ => self.members.get_or_init(join),
-            }),
+            members,
+            omits_peers,
             pod: own.clone(),
             inputs: gathered.inputs.clone()?,
             binds,

@@ -127,13 +127,19 @@ fn only_values_from_endpoint_slices_need_peers() {
         ("{{svc.me.cfg.port}}", Members),
         ("{{#with svc.me}}{{cfg.port}}{{/with}}", Members),
         ("{{#with svc}}{{len members}}{{/with}}", Members),
-        ("{{#each cfg.a}}{{len @root.kube.endpoints}}{{/each}}", Members),
+        (
+            "{{#each cfg.a}}{{len @root.kube.endpoints}}{{/each}}",
+            Members,
+        ),
         ("{{lookup kube cfg.key}}", Members),
         ("{{toJson this}}", Members),
         ("{{kube.pod.zone}}", Zone),
         ("{{toJson kube.pod}}", Zone),
         ("{{svc.me.sys.ip}} {{svc.group}} {{kube.pod.name}}", Nothing),
-        ("{{#eachAlive bind.db.members as |m|}}x{{/eachAlive}}", Nothing),
+        (
+            "{{#eachAlive bind.db.members as |m|}}x{{/eachAlive}}",
+            Nothing,
+        ),
         ("{{cfg.svc.members}} {{bind.db.first.sys.ip}}", Nothing),
     ] {
         let package = Package {

@@ -108,7 +108,7 @@ fn gate_waits_for_secret_despite_endpoint_churn() {
             let endpoints = [(0, true, false), (other, false, false)];
             world.step(
                 0,
-                Input::Observed(vec![objects::slice(endpoints.into_iter())]),
+                Input::Observed(vec![objects::slice(world.setup, endpoints.into_iter())]),
             );
             world.advance(std::time::Duration::from_millis(50), |_| false);
         }

@@ -649,7 +649,10 @@ fn oversized_group_holds_edits() {
 fn surge_does_not_count_toward_limit() {
     let mut world = group(1, Reload::Confirming);
     let endpoints = (0..=MAX_MEMBERS).map(|index| (index, true, index > 0));
-    world.step(0, Input::Observed(vec![objects::slice(endpoints)]));
+    world.step(
+        0,
+        Input::Observed(vec![objects::slice(world.setup, endpoints)]),
+    );
     assert!(world.errors(0).is_empty());
     let peers = (0..=MAX_MEMBERS).map(|index| peer(index, true, false));
     let peers: Vec<_> = peers.collect();

@@ -1,17 +1,19 @@
 //! Models the API server: its watches, its consistent reads and its compare-and-swap.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::ByteString;
 use kubesup_rollout::{
     ConfigMapRevision, ErrorKind, Patch, Request, Response, RolloutError, RolloutState,
-    RolloutWatchUpdate, STATE_ANNOTATION, StateError, StoredCopyError, stored_copy_key,
+    RolloutWatchUpdate, STATE_ANNOTATION, StateError, StoredCopyError, WAVES_ANNOTATION,
+    stored_copy_key,
 };
 use kubesup_service::{Input, RolloutEvent};
 use kubesup_state::{WatchError, WatchUpdate};
 
-use super::{SecretSource, World, objects};
+use super::{SecretSource, Setup, World, objects};
 use crate::secs;
 
 /// A connection between a container and the API server. Each has its own delay.
@@ -55,7 +57,33 @@ pub enum Access {
     Damaged,
 }
 
-fn error(kind: ErrorKind) -> RolloutError {
+pub(super) fn is_write(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::Write(_) | Request::CreateShard(_) | Request::PatchShard(_)
+    )
+}
+
+/// Returns the state as the members read it from an object with the setup's size limit.
+pub(super) fn with_limit(mut state: RolloutState, setup: Setup) -> RolloutState {
+    state.limit = setup.limit();
+    state
+}
+
+/// Returns the waves annotation of a large group.
+pub(super) fn waves_annotation(state: &RolloutState) -> Option<String> {
+    if !state.is_large() {
+        return None;
+    }
+    let patch = Patch::new("", &RolloutState::default(), state.clone()).to_json();
+    Some(
+        patch["metadata"]["annotations"][WAVES_ANNOTATION]
+            .as_str()?
+            .to_owned(),
+    )
+}
+
+pub(super) fn error(kind: ErrorKind) -> RolloutError {
     RolloutError::new(kind, format!("{kind:?}"))
 }
 
@@ -68,6 +96,29 @@ impl World {
         for channel in CHANNELS.into_iter().filter(|it| *it != Channel::Call) {
             self.notify_all(channel);
         }
+    }
+
+    /// Returns what this Pod can do with the API server.
+    fn access_of(&self, index: usize) -> Access {
+        if self.pods[index].is_disconnected {
+            Access::Unreachable
+        } else {
+            self.access
+        }
+    }
+
+    pub(super) fn set_disconnected(&mut self, index: usize, is_disconnected: bool) {
+        self.pods[index].is_disconnected = is_disconnected;
+        for channel in CHANNELS.into_iter().filter(|it| *it != Channel::Call) {
+            self.notify(index, channel);
+        }
+    }
+
+    /// Returns the EndpointSlices of the group, if the Pod watches them.
+    fn slices(&mut self, index: usize) -> Option<WatchUpdate> {
+        self.container(index).slices_watch()?;
+        self.log.slice_readers.insert(index);
+        Some(objects::slice(self.setup, self.endpoints()))
     }
 
     /// Returns the delay of a message, which differs between Pods.
@@ -97,7 +148,7 @@ impl World {
 
     /// Starts all watches of the cluster state.
     pub(super) fn list(&mut self, index: usize) {
-        let error = self.watch_error();
+        let error = self.watch_error(index);
         let watches = self
             .container(index)
             .service
@@ -114,25 +165,29 @@ impl World {
         if error.is_some() {
             updates.push(WatchUpdate::ServerUnreachable);
         } else {
-            updates.extend([
-                objects::watched_pod(&self.pods[index]),
-                objects::slice(self.endpoints()),
-            ]);
+            updates.push(objects::watched_pod(&self.pods[index]));
+            // Without the canary, the service does not delay this watch.
+            if self.setup.has_canary {
+                updates.extend(self.slices(index));
+            } else {
+                updates.push(objects::slice(self.setup, self.endpoints()));
+            }
             updates.extend(self.configuration(index));
             updates.extend(self.deliver_backends(index));
         }
         self.step(index, Input::Observed(updates));
     }
 
-    fn watch_error(&self) -> Option<WatchError> {
-        (self.access == Access::Unreachable).then(|| WatchError::other("connection refused"))
+    fn watch_error(&self, index: usize) -> Option<WatchError> {
+        (self.access_of(index) == Access::Unreachable)
+            .then(|| WatchError::other("connection refused"))
     }
 
     pub(super) fn deliver(&mut self, index: usize, channel: Channel) {
         let (setup, secret, is_down) = (
             self.setup,
             self.mounted_secret,
-            self.access == Access::Unreachable,
+            self.access_of(index) == Access::Unreachable,
         );
         let container = self.container(index);
         container.due[channel as usize] = None;
@@ -155,16 +210,20 @@ impl World {
                 if std::mem::replace(&mut container.has_state_error, is_down) == is_down {
                     return;
                 }
-                Input::Rollout(RolloutEvent::WatchError(self.watch_error()))
+                Input::Rollout(RolloutEvent::WatchError(self.watch_error(index)))
             }
             Channel::Pod if is_down && container.is_connected => return self.list(index),
             _ if is_down => return self.run_service(index),
-            Channel::Workload => Input::Rollout(RolloutEvent::Workload(self.owner())),
+            Channel::Workload if !container.watches_workload => return,
+            Channel::Workload => {
+                self.log.workload_updates.push(index);
+                Input::Rollout(RolloutEvent::Workload(self.owner()))
+            }
             _ if !container.is_connected => return self.list(index),
             Channel::Pod => Input::Observed(vec![objects::watched_pod(&self.pods[index])]),
             Channel::Peers => {
                 let mut updates = self.deliver_backends(index);
-                updates.push(objects::slice(self.endpoints()));
+                updates.extend(self.slices(index));
                 Input::Observed(updates)
             }
             Channel::ConfigMaps => Input::Observed(self.configuration(index)),
@@ -203,24 +262,75 @@ impl World {
     pub(super) fn lose_call(&mut self, index: usize) {
         let lost = Call::Answered(Err(error(ErrorKind::Unknown)));
         if let Some((_, call)) = &mut self.container(index).call
-            && let Call::Sent(Request::Write(patch)) = std::mem::replace(call, lost)
+            && let Call::Sent(request) = std::mem::replace(call, lost)
+            && is_write(&request)
         {
-            self.late_writes.push((self.now + secs(2), patch));
+            self.late_writes.push((self.now + secs(2), request));
+        }
+    }
+
+    /// Performs a write whose sender has stopped waiting.
+    pub(super) fn land(&mut self, request: &Request) {
+        match request {
+            Request::Write(patch) => drop(self.write(patch)),
+            _ if self.access == Access::Full => drop(self.write_shard(request)),
+            _ => {}
+        }
+    }
+
+    fn write_shard(&mut self, request: &Request) -> Result<Response, RolloutError> {
+        self.gate.is_current = false;
+        match request {
+            _ if self.shards.is_forbidden => Err(error(ErrorKind::Rejected)),
+            Request::PatchShard(patch) => self.shards.patch(patch),
+            Request::CreateShard(id) => {
+                self.shards.create(*id);
+                Ok(Response::Written)
+            }
+            _ => unreachable!("{request:?} does not write a shard"),
         }
     }
 
     fn respond(&mut self, index: usize, request: Request) -> Result<Response, RolloutError> {
         let name = self.pods[index].template.name;
-        if matches!(request, Request::Write(_)) {
-            self.log.writes += 1;
-        }
+        self.log.writes += usize::from(is_write(&request));
+        self.log.requests += 1;
         self.history.requested_at = self.now;
-        Ok(match (request, self.access) {
+        Ok(match (request, self.access_of(index)) {
             (_, Access::Unreachable) => return Err(error(ErrorKind::Unknown)),
-            (Request::Write(_) | Request::StoredCopy(_), Access::Missing) => {
+            (
+                Request::Write(_)
+                | Request::StoredCopy(_)
+                | Request::State
+                | Request::CreateShard(_),
+                Access::Missing,
+            ) => {
                 return Err(error(ErrorKind::Missing));
             }
-            (Request::Write(_), Access::ReadOnly) => return Err(error(ErrorKind::Rejected)),
+            (
+                Request::Write(_) | Request::CreateShard(_) | Request::PatchShard(_),
+                Access::ReadOnly,
+            )
+            | (Request::State, Access::Damaged) => return Err(error(ErrorKind::Rejected)),
+            (Request::ReadShard(_) | Request::Survey, _) if self.shards.is_forbidden => {
+                return Err(error(ErrorKind::Rejected));
+            }
+            (Request::Survey, _) if !self.spec.is_readable => {
+                return Err(error(ErrorKind::Rejected));
+            }
+            (Request::State, _) => Response::State(Box::new(RolloutState::clone(&self.state))),
+            (Request::ReadShard(id), _) => Response::Shard(self.shards.read(id)),
+            (Request::Survey, _) => {
+                self.log.slice_readers.insert(index);
+                Response::Survey(Box::new(self.survey(Some(self.workload()))))
+            }
+            (request @ (Request::CreateShard(_) | Request::PatchShard(_)), _) => {
+                let response = self.write_shard(&request)?;
+                if response == Response::Written {
+                    self.pods[index].history.reported_secret = self.container(index).sent_secret;
+                }
+                response
+            }
             (Request::Write(patch), _) => {
                 let response = self.write(&patch);
                 if response == Response::Written {
@@ -240,8 +350,6 @@ impl World {
                 let config_maps = bytes.and_then(|it| ConfigMapRevision::decode(it, revision));
                 Response::StoredCopy(self.version.to_string(), config_maps)
             }
-            // The Role of a small group does not cover the reports.
-            _ => return Err(error(ErrorKind::Rejected)),
         })
     }
 
@@ -262,14 +370,25 @@ impl World {
                 None => self.stored_copies.remove(key),
             };
         }
-        self.commit(
-            RolloutState::parse(patch["metadata"]["annotations"][STATE_ANNOTATION].as_str())
-                .unwrap(),
-        );
+        let mut annotations = BTreeMap::new();
+        annotations
+            .extend(waves_annotation(&self.state).map(|it| (WAVES_ANNOTATION.to_owned(), it)));
+        for key in [STATE_ANNOTATION, WAVES_ANNOTATION] {
+            match patch["metadata"]["annotations"]
+                .get(key)
+                .map(|it| it.as_str())
+            {
+                Some(Some(text)) => drop(annotations.insert(key.to_owned(), text.to_owned())),
+                Some(None) => drop(annotations.remove(key)),
+                None => {}
+            }
+        }
+        self.commit(RolloutState::from_annotations(&annotations).unwrap());
         Response::Written
     }
 
     pub(super) fn commit(&mut self, state: RolloutState) {
+        let state = with_limit(state, self.setup);
         self.log.record_state(self.now, &state);
         let previous = std::mem::replace(&mut self.state, Arc::new(state));
         self.version += 1;

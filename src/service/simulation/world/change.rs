@@ -4,7 +4,7 @@ use super::gate::Gate;
 use super::pod::Status;
 use super::{Access, Channel, Edit, Image, World};
 use crate::secs;
-use kubesup_rollout::{Cause, Failure, RolloutState, Stage};
+use kubesup_rollout::{Cause, Failure, RolloutState, ShardId, Stage};
 
 /// An operation or a fault. A `usize` is the index of a Pod, and a `u64` is a duration in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -60,6 +60,15 @@ pub enum Change {
     /// The Pod cannot reach the Lease for 30 s.
     Isolate(usize),
     EndIsolation(usize),
+    /// The Pod cannot reach the API server, but stays ready.
+    Disconnect(usize),
+    Reconnect(usize),
+    /// The shard with this Pod's report is deleted.
+    DeleteShard(usize),
+    /// Every value in that shard is overwritten.
+    DamageShard(usize),
+    /// `kubesup rollout status` finds a report missing, and asks the members to verify theirs.
+    Audit,
 }
 
 /// The faults and operations that can interrupt a rollout. The index of the Pod is a placeholder.
@@ -107,6 +116,9 @@ impl Change {
             | Change::LoseCall(index)
             | Change::Hang(index)
             | Change::Isolate(index)
+            | Change::Disconnect(index)
+            | Change::DeleteShard(index)
+            | Change::DamageShard(index)
             | Change::Stall(index, _) => Some(index),
             _ => None,
         }
@@ -126,6 +138,7 @@ impl World {
             Change::Hang(_) => pod.is_some_and(|pod| pod.loaded().is_some() && !pod.is_hung()),
             Change::Retry => is_writable && self.state.retry().is_ok(),
             Change::Promote | Change::Forge => is_writable && self.state.group.is_some(),
+            Change::Audit => is_writable && self.state.audit().is_some(),
             Change::Reset | Change::Access(..) => is_writable,
             _ => pod.is_none() || container.is_some(),
         }
@@ -195,6 +208,11 @@ impl World {
                     .push((now + secs(30), Change::EndIsolation(index)));
             }
             Change::EndIsolation(index) => self.set_isolated(index, false),
+            Change::Disconnect(index) => self.set_disconnected(index, true),
+            Change::Reconnect(index) => self.set_disconnected(index, false),
+            Change::DeleteShard(index) => self.shards.delete(ShardId::of(self.long_id(index))),
+            Change::DamageShard(index) => self.shards.damage(ShardId::of(self.long_id(index))),
+            Change::Audit => self.commit(self.state.audit().unwrap()),
             Change::LoseCall(index) => self.lose_call(index),
             Change::Stall(index, channel) => {
                 self.pods[index].stalled_until[channel as usize] = now + secs(10);

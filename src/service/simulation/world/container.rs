@@ -7,16 +7,15 @@ use std::time::Duration;
 use kubesup_election::Moment;
 use kubesup_lifecycle::status::Phase;
 use kubesup_lifecycle::{Command, Drained, Event, ExitCause, Files, Now};
-use kubesup_rollout::Request;
 use kubesup_service::announce::EventTracker;
 use kubesup_service::{
     CacheUpdate, Clocks, HandoverRecord, Input, Level, LoadedCache, Output, RolloutRequest,
     Service, Write,
 };
 use kubesup_settings::Hook;
-use kubesup_state::{CachedState, Part};
+use kubesup_state::{CachedState, Part, WatchKey};
 
-use super::api::Call;
+use super::api::{Call, is_write};
 use super::disk::Work;
 use super::guarantees::Disruption;
 use super::lease::Message;
@@ -84,6 +83,7 @@ pub struct Container {
     /// Whether the watches have listed their objects since their last error.
     pub is_connected: bool,
     pub watches_rollout: bool,
+    pub watches_workload: bool,
     pub has_state_error: bool,
     /// The request in flight, and its ID.
     pub call: Option<(u64, Call)>,
@@ -124,6 +124,7 @@ impl Container {
             tick_at: None,
             is_connected: false,
             watches_rollout: false,
+            watches_workload: false,
             has_state_error: false,
             call: None,
             due: Default::default(),
@@ -150,6 +151,14 @@ impl Container {
         if let Some(disk) = &mut self.disk {
             disk.secret = version;
         }
+    }
+
+    /// Returns the generation of the watch of the group's EndpointSlices, if that watch is running.
+    pub(super) fn slices_watch(&self) -> Option<u64> {
+        let mut watches = self.service.desired_watches().iter();
+        watches
+            .find(|it| matches!(it.0, WatchKey::EndpointSlices { .. }))
+            .map(|it| *it.1)
     }
 
     fn watched_files(&self) -> Input {
@@ -227,6 +236,7 @@ impl World {
             },
         };
         let watches = self.container(index).service.desired_watches().len();
+        let slices_watch = self.container(index).slices_watch();
         let (mut exit, mut steps) = (None, 0);
         while exit.is_none()
             && let Some(input) = self.container(index).inputs.pop_front()
@@ -247,6 +257,9 @@ impl World {
         }
         // A template that reads a leader adds the Leases of the bound Services.
         if self.setup.has_binds && self.container(index).service.desired_watches().len() > watches {
+            self.notify(index, Channel::Peers);
+        }
+        if self.setup.has_canary && self.container(index).slices_watch() > slices_watch {
             self.notify(index, Channel::Peers);
         }
         let pod = &mut self.pods[index];
@@ -294,15 +307,19 @@ impl World {
             Output::PersistHistory(_) => Input::HistoryLoaded(Vec::new()),
             Output::Run(command) => return self.run_command(index, command),
             Output::Rollout(RolloutRequest::Watch { .. }) => {
-                container.watches_rollout = true;
+                (container.watches_rollout, container.watches_workload) = (true, true);
                 self.notify(index, Channel::Workload);
                 return self.notify(index, Channel::State);
+            }
+            Output::Rollout(RolloutRequest::WatchWorkload(is_wanted)) => {
+                container.watches_workload = is_wanted;
+                return self.notify(index, Channel::Workload);
             }
             Output::Rollout(RolloutRequest::Send {
                 number, request, ..
             }) => {
                 container.sent_secret = container.mounted_secret;
-                let is_write = matches!(request, Request::Write(_));
+                let is_write = is_write(&request);
                 assert!(
                     container
                         .call
@@ -320,9 +337,25 @@ impl World {
             }
             Output::Log(line) if line.level != Level::Debug => {
                 // The service logs each Event.
-                let events = container
-                    .events
-                    .rollout_events(&container.service.snapshot());
+                let snapshot = container.service.snapshot();
+                let events = container.events.rollout_events(&snapshot);
+                if self.log.is_enabled() {
+                    let others = self.container(index).events.events(&snapshot.history);
+                    let written = events
+                        .iter()
+                        .chain(&others)
+                        .filter(|it| it.is_written_by(&snapshot));
+                    self.log.written_events += written.count();
+                }
+                // A member without EndpointSlices requests no drain, but `/readyz` fails.
+                let omits_peers = snapshot
+                    .observed
+                    .state
+                    .as_ref()
+                    .is_some_and(|it| it.omits_peers);
+                if omits_peers && snapshot.status.phase == Phase::Draining {
+                    self.begin_shutdown(index);
+                }
                 self.log.events.extend(events);
                 return self
                     .log

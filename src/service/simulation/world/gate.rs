@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use kubesup_rollout::{Summary, Verdict};
+use kubesup_rollout::Verdict;
 
 use super::pod::Pod;
-use super::{Access, Guarantee, Reload, World, objects};
+use super::{Access, Guarantee, Reload, World};
 use crate::secs;
 
 /// How long the command observes a group before it reports a result.
@@ -32,8 +32,7 @@ impl Gate {
 impl World {
     /// Returns whether the command succeeds now. Its user can read the workload even if the Pods cannot.
     fn is_complete(&self) -> bool {
-        let secrets = Some(objects::secrets_id(self.setup, self.secret()));
-        let summary = Summary::new(&self.state, &self.peers(), Some(&self.workload()), secrets);
+        let summary = self.summary_with(Some(self.workload()));
         let live = self.latest().config_maps(self.spec.template.name);
         matches!(self.access, Access::Full | Access::ReadOnly)
             && summary.verdict(live.id()) == Verdict::Complete

@@ -1,5 +1,6 @@
 //! Records what happens in a world, for assertions and for the timeline of a failed test.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
@@ -26,6 +27,14 @@ pub struct Log {
     pub restarts: Vec<usize>,
     /// The number of writes that were sent, including those that conflicted or failed.
     pub writes: usize,
+    /// The number of all requests that were sent.
+    pub requests: usize,
+    /// Each Pod that received the EndpointSlices of the group from a watch, or in a survey.
+    pub slice_readers: BTreeSet<usize>,
+    /// Each Pod that received the workload from a watch, once for each update.
+    pub workload_updates: Vec<usize>,
+    /// The number of Events of all kinds that the Pods would write, if the timeline is enabled.
+    pub written_events: usize,
     /// The lowest number of Pods that were available and could serve requests.
     pub fewest_working: Option<usize>,
 }
@@ -92,6 +101,16 @@ impl Log {
             write!(text, " | {id} {:?}", Edit::of(row.revision)).unwrap();
             write!(text, " {:?}", row.outcome).unwrap();
             text.extend(row.slot.map(|slot| format!(" [{slot:?}]")));
+        }
+        if let Some(waves) = super::api::waves_annotation(state) {
+            let waves: serde_json::Value = serde_json::from_str(&waves).unwrap();
+            let (planner, wave) = (&waves["planner"], &waves["wave"]);
+            write!(
+                text,
+                " | #{} planner={planner} wave={wave}",
+                waves["number"]
+            )
+            .unwrap();
         }
         self.line(now, format_args!("STATE {text}"));
     }

@@ -46,7 +46,7 @@ fn package(setup: Setup) -> Package {
     package
         .config
         .insert("a.toml".into(), source("edit = '{{cfg.edit}}'"));
-    if !setup.has_canary {
+    if !setup.has_canary || setup.lists_peers {
         package
             .config
             .insert("members".into(), source("{{len svc.members}}"));
@@ -73,7 +73,7 @@ pub fn service(setup: Setup, index: usize, restarts: u32) -> Service {
     let identity = PodIdentity {
         namespace: "shop".into(),
         pod_name: pod_name(index),
-        pod_uid: Some(pod_uid(index)),
+        pod_uid: Some(pod_uid(setup, index)),
         container: Some("web".into()),
     };
     Service::new(ServiceParams {
@@ -158,7 +158,7 @@ pub fn pod(setup: Setup, index: usize, template: Template) -> core::Pod {
     let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("web-{hash}"), "controller": true});
     let pod = json!({
         "metadata": {
-            "name": pod_name(index), "namespace": "shop", "uid": pod_uid(index), "resourceVersion": "1",
+            "name": pod_name(index), "namespace": "shop", "uid": pod_uid(setup, index), "resourceVersion": "1",
             "labels": {"pod-template-hash": hash}, "ownerReferences": [owner],
             "annotations": annotations(setup, template),
         },
@@ -169,7 +169,7 @@ pub fn pod(setup: Setup, index: usize, template: Template) -> core::Pod {
 }
 
 fn address(index: usize) -> String {
-    format!("10.0.0.{}", index + 1)
+    format!("10.0.{}.{}", index / 250, index % 250 + 1)
 }
 
 /// Returns the Pod as the API server reports it.
@@ -180,6 +180,13 @@ pub fn watched_pod(pod: &Pod) -> WatchUpdate {
         .map(|(code, reason)| json!({"terminated": {"exitCode": code, "reason": reason}}));
     let status = json!([{"name": "web", "ready": pod.serving == Some(true), "restartCount": pod.crashes, "lastState": last}]);
     object.status.as_mut().unwrap().container_statuses = serde_json::from_value(status).unwrap();
+    let is_ready = if pod.serving == Some(true) {
+        "True"
+    } else {
+        "False"
+    };
+    object.status.as_mut().unwrap().conditions =
+        serde_json::from_value(json!([{"type": "Ready", "status": is_ready}])).unwrap();
     if pod.status != Status::Active {
         object.metadata.deletion_timestamp =
             serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
@@ -225,7 +232,7 @@ pub fn secrets_id(setup: Setup, version: usize) -> SecretsId {
     SecretsId::of(&["tls".to_owned()], [("", &data)])
 }
 
-pub fn slice(endpoints: impl Iterator<Item = (usize, bool, bool)>) -> WatchUpdate {
+pub fn slice(setup: Setup, endpoints: impl Iterator<Item = (usize, bool, bool)>) -> WatchUpdate {
     let endpoints = endpoints.map(|(index, serving, terminating)| Endpoint {
         addresses: vec![address(index)],
         conditions: Some(EndpointConditions {
@@ -236,7 +243,7 @@ pub fn slice(endpoints: impl Iterator<Item = (usize, bool, bool)>) -> WatchUpdat
         target_ref: Some(core::ObjectReference {
             kind: Some("Pod".into()),
             name: Some(pod_name(index)),
-            uid: Some(pod_uid(index)),
+            uid: Some(pod_uid(setup, index)),
             ..core::ObjectReference::default()
         }),
         ..Endpoint::default()

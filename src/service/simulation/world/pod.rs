@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use kubesup_lifecycle::{Drained, Event};
-use kubesup_rollout::{Peer, PodId, Request};
+use kubesup_rollout::{Peer, PodId};
 use kubesup_service::{Input, Service};
 
-use super::api::Call;
+use super::api::{Call, is_write};
 use super::container::{Cache, Container};
 use super::history::PodHistory;
 use super::program::{Edit, Program, Template};
-use super::{CHANNELS, Channel, Image, Quirk, World, objects};
+use super::{CHANNELS, Channel, Image, Quirk, SETUP, Setup, World, objects};
 use crate::secs;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +59,8 @@ pub struct Pod {
     pub is_lost: bool,
     /// Whether the Pod cannot reach the Lease.
     pub is_isolated: bool,
+    /// Whether the Pod cannot reach the API server, although its kubelet can.
+    pub is_disconnected: bool,
     /// The term of the last leader whose data is in the Pod's `emptyDir`, or 0 without data.
     pub position: u64,
     /// The time before which each channel delivers nothing.
@@ -71,14 +73,18 @@ pub fn pod_name(index: usize) -> String {
     format!("web-{index:03}")
 }
 
-pub fn pod_uid(index: usize) -> String {
-    format!("{index:03}")
+/// Returns the UID. With a lower size limit, it is long enough for the long ID to differ from the short ID.
+pub fn pod_uid(setup: Setup, index: usize) -> String {
+    match setup.size_limit {
+        Some(_) => format!("{index:03}00000-0000-4{index:03}"),
+        None => format!("{index:03}"),
+    }
 }
 
 pub fn peer(index: usize, serving: bool, terminating: bool) -> Peer {
     Peer {
         name: pod_name(index),
-        id: PodId::of(&pod_uid(index)),
+        id: PodId::of(&pod_uid(SETUP, index)),
         serving,
         terminating,
     }
@@ -134,6 +140,7 @@ impl World {
             quirk: None,
             is_lost: false,
             is_isolated: false,
+            is_disconnected: false,
             // The last Pod of a new group becomes its first leader.
             position: (self.setup.has_package && self.pods.len() + 1 == self.setup.replicas).into(),
             stalled_until: Default::default(),
@@ -165,7 +172,7 @@ impl World {
         );
         let mut service = objects::service(self.setup, index, pod.crashes);
         service.await_cache();
-        let cache = pod.cache.load(&pod_uid(index));
+        let cache = pod.cache.load(&pod_uid(self.setup, index));
         (pod.starts_at, pod.serving) = (None, Some(false));
         pod.container = Some(Box::new(Container::new(
             service,
@@ -184,8 +191,10 @@ impl World {
         };
         pod.cache.write_if_due(self.now);
         pod.history.disrupted_until = Duration::ZERO;
-        if let Some((_, Call::Sent(Request::Write(patch)))) = container.call {
-            self.late_writes.push((self.now + secs(2), patch));
+        if let Some((_, Call::Sent(request))) = container.call
+            && is_write(&request)
+        {
+            self.late_writes.push((self.now + secs(2), request));
         }
     }
 
@@ -223,7 +232,11 @@ impl World {
         (pod.serving, pod.probe_at) = (Some(is_ready), None);
         self.log
             .record(self.now, index, format_args!("ready={is_ready}"));
-        if !is_ready && pod.program().is_some_and(|it| it.is_leaving) {
+        let sees_endpoint = pod
+            .container
+            .as_ref()
+            .is_some_and(|it| it.slices_watch().is_some());
+        if !is_ready && sees_endpoint && pod.program().is_some_and(|it| it.is_leaving) {
             self.step(index, Input::Lifecycle(Event::Drained(Drained::Gone)));
         }
         self.notify(index, Channel::Pod);
