@@ -241,7 +241,9 @@ async fn from_cluster(
         input.objects.config_maps =
             overlay_config_maps(&pod.client, &user.namespace, settings).await;
     }
-    if let Some(owner) = &user.resolved.owner {
+    if let (Some(owner), Some(settings)) = (&user.resolved.owner, &user.resolved.settings)
+        && settings.rollout_state_name().is_some()
+    {
         // Without access to the workload, the user can pass --large-group.
         let workloads = Workloads::new(pod.client.clone(), &user.namespace);
         let found = workloads.read(owner).await;

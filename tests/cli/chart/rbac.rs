@@ -120,3 +120,17 @@ fn live_pod_gets_same_output_as_manifests() {
     let live = command(&["rbac", &kubeconfig, &name, "--pod=web-0"], &[]);
     assert_eq!(documents(&live), documents(&run(&["rbac", &name], CHART)));
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn live_pod_of_large_deployment_gets_reports() {
+    let namespace = Namespace::new(ApiServer::shared());
+    super::live::create_pod(&namespace);
+    let [kubeconfig, name] = cluster_flags(&namespace);
+    for (replicas, is_granted) in [("--replicas=200", false), ("--replicas=201", true)] {
+        in_namespace(&namespace, &["scale", "deployment/web", replicas], "").expect("scaled");
+        let live = command(&["rbac", &kubeconfig, &name, "--pod=web-0"], &[]);
+        let rules = documents(&live)[0]["rules"].to_string();
+        assert_eq!(rules.contains("default.rollout.31"), is_granted, "{rules}");
+    }
+}

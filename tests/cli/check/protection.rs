@@ -160,7 +160,9 @@ fn large_group_cannot_use_list_of_peers() {
     ] {
         let report = |replicas| check(&(canary(replicas, annotations) + objects), &[]).stdout;
         let text = report(201);
-        let finding = text.split_once("too-many-members").map(|(_, rest)| rest);
+        let finding = text
+            .lines()
+            .find(|line| line.contains("[too-many-members]"));
         assert!(finding.is_some_and(|it| it.contains(cause)), "{text}");
         assert!(!report(200).contains("too-many-members"));
     }

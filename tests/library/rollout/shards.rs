@@ -43,8 +43,8 @@ impl Group {
             json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": reports.names, "verbs": reports.permission.verbs}),
         ]));
         let member = group.member();
-        let read = || block_on(member.read_shard(shard()));
-        wait_until("the Role is in effect", read, Result::is_ok);
+        let error = || block_on(member.read_shard(shard())).err();
+        wait_until("the Role is in effect", error, Option::is_none);
         group
     }
 
