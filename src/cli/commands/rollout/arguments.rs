@@ -68,7 +68,7 @@ pub(in crate::commands) enum RolloutCommand {
     /// Show the revision of each member and the progress of the rollout
     #[command(after_help = STATUS)]
     Status {
-        /// Output format; in a group of more than 200 Pods, table lists only the Pods that need attention
+        /// Output format
         #[arg(short, long, value_name = "FORMAT", default_value = "table")]
         output: Output,
         /// Print the progress until the current ConfigMaps and Secrets are loaded or have failed
