@@ -339,7 +339,8 @@ impl Member {
         let is_stuck = self.is_oversized() && self.cannot_enlarge();
         let excess = is_stuck.then(|| self.desired_replicas());
         let mut problems = crate::summary::problems(self.group(), excess);
-        problems.extend(self.request_error().cloned().map(Problem::Request));
+        let error = self.request_error().or(self.large.survey_error());
+        problems.extend(error.cloned().map(Problem::Request));
         if let Some(Owner::Unreadable(error)) = &self.owner {
             problems.push(Problem::Workload(error.clone()));
         }

@@ -204,6 +204,9 @@ impl Planner {
 
         let mut next = waves.clone();
         next.overview = overview(&group, &situation);
+        if group.target != stored.target {
+            next.round = next.round.wrapping_add(1);
+        }
         let next = if let Some(small) = end_large_group(&group, &situation, state, host) {
             Some(small)
         } else {

@@ -34,6 +34,9 @@ const REPORT_PREFIX: &str = "report.";
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     pub era: Era,
+    /// The [round](super::Waves::round) in which the member was last able to fail the revision in its row.
+    #[serde(default)]
+    pub round: u64,
     pub row: Row,
     /// The permits that the member waits for. It does not use its slot in the meantime.
     ///
@@ -65,6 +68,7 @@ impl Report {
     pub fn new(era: Era, row: Row) -> Report {
         Report {
             era,
+            round: 0,
             row,
             wants: Vec::new(),
             is_verified: false,

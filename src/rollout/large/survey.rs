@@ -23,12 +23,23 @@ pub(crate) type Reports = BTreeMap<PodId, Arc<Report>>;
 impl Survey {
     /// Returns the valid reports of the state's era.
     pub(crate) fn reports(&self, state: &RolloutState) -> Reports {
-        let era = state.large().map(|(_, waves)| waves.era);
+        let Some((_, waves)) = state.large() else {
+            return Reports::new();
+        };
         let entries = self.shards.iter().flat_map(Shard::entries);
-        entries
+        let mut reports: Reports = entries
             .filter_map(|(id, entry)| Some((*id, entry.report.clone()?)))
-            .filter(|(_, report)| Some(report.era) == era)
-            .collect()
+            .filter(|(_, report)| report.era == waves.era)
+            .collect();
+        // A member does not write only to report the end of a rollout. If its node then dies and the same revision
+        // becomes the target again, it must not look like a member that the target has disconnected.
+        for report in reports.values_mut() {
+            if report.round != waves.round && (report.row.exit_fails || report.is_verified) {
+                let report = Arc::make_mut(report);
+                (report.row.exit_fails, report.is_verified) = (false, false);
+            }
+        }
+        reports
     }
 
     /// Returns the state with a row for each running Pod that has reported, under its long ID. The rejection, the

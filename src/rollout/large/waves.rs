@@ -22,6 +22,9 @@ pub struct Waves {
     pub(crate) number: u64,
     /// How often a member has become the planner.
     pub(crate) term: u64,
+    /// How often the target has changed.
+    #[serde(default)]
+    pub(crate) round: u64,
     /// Increases when a report is missing. Each member then reads its own report, and repairs it if necessary.
     pub(crate) audit: u64,
     pub(crate) planner: PlannerRole,
@@ -211,6 +214,7 @@ impl Waves {
             era,
             number: 0,
             term: 0,
+            round: 0,
             audit: 0,
             planner: PlannerRole::Wanted,
             wave: None,

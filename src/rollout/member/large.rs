@@ -54,6 +54,8 @@ struct Term {
     planner: Planner,
     /// The result of the last survey, and the state that it replaces.
     write: Option<(RolloutState, StateWrite)>,
+    /// The error of the last survey. The lease is not renewed without a survey, so another member takes over.
+    error: Option<RolloutError>,
 }
 
 /// The member's own watch of the workload. In a large group, every change of a Pod's readiness would reach every member
@@ -93,6 +95,10 @@ impl Large {
 
     pub fn error(&self) -> Option<&RolloutError> {
         self.error.as_ref()
+    }
+
+    pub fn survey_error(&self) -> Option<&RolloutError> {
+        self.term.as_ref()?.error.as_ref()
     }
 
     pub fn is_planner(&self) -> bool {

@@ -215,11 +215,14 @@ impl Member {
         let me = self.config.id;
         let (facts, turn) = (self.facts_for_write(group), self.turn(group, now));
         let decision = self.disruption.decide(&facts, &self.room(group), turn, now);
-        let Some(row) = self.next_row(group, decision, &facts, now) else {
+        let takes_turn = matches!(decision, SlotDecision::Take(_, Take::Revision(_)));
+        // A member joins when it has been healthy, or for a retry.
+        let joins =
+            group.rows.contains_key(&me) || self.history > ContainerHistory::New || takes_turn;
+        let (Some(row), true) = (self.next_row(group, decision, &facts, now), joins) else {
             return;
         };
         group.rows.insert(me, row);
-        let takes_turn = matches!(decision, SlotDecision::Take(_, Take::Revision(_)));
         if takes_turn && turn.is_some_and(Turn::is_canary) {
             group.canary = Some(Canary {
                 pod: me,
@@ -235,7 +238,7 @@ impl Member {
         }
     }
 
-    /// Returns this member's row after a decision about its slot, or `None` if the member does not join yet.
+    /// Returns this member's row after a decision about its slot, or `None` if the member has no revision.
     pub(super) fn next_row(
         &self,
         group: &Group,
@@ -247,8 +250,6 @@ impl Member {
         let old = group.rows.get(&self.config.id).copied();
         let revision = match decision {
             SlotDecision::Take(_, Take::Revision(revision)) => revision,
-            // A member joins when it has been healthy, or for a retry.
-            _ if old.is_none() && self.history == ContainerHistory::New => return None,
             _ => self.row_revision(attempt),
         };
         let is_unconfirmed = group.stage == Stage::Unconfirmed && revision == group.target;

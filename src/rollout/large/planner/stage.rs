@@ -165,7 +165,9 @@ fn follow_trial(group: &mut Group, situation: &Situation<'_>) {
         let row = group.rows.get(&canary.id);
         canary.presence != Presence::Terminating
             && !canary.is_overdue()
-            && row.is_none_or(|row| row.revision == group.target || !row.is_fallback)
+            && row.is_none_or(|row| {
+                row.revision == group.target || (!row.is_fallback && canary.may_get_wave())
+            })
     };
     if !is_chosen && !canary.is_some_and(has_edit) {
         group.canary = None;
@@ -232,7 +234,9 @@ fn complete(
     let mut duration = windows.max().unwrap_or(host.settings.stability_window);
     // An unavailable member may yet report that the target has killed its container. The limit applies to all of them
     // together, because some node is always down.
-    if (group.rows.iter()).any(|(id, row)| row.exit_fails && !is_available(*id)) {
+    if (group.rows.iter())
+        .any(|(id, row)| row.revision == target && row.exit_fails && !is_available(*id))
+    {
         duration = duration.saturating_add(host.settings.timeout);
     }
     if now < window.since.saturating_add(duration)

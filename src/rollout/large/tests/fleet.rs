@@ -291,9 +291,10 @@ impl Fleet {
         let Some((group, waves)) = self.state.large() else {
             return;
         };
-        let (group, wave) = (group.clone(), waves.wave);
+        let (group, wave, round) = (group.clone(), waves.wave, waves.round);
         for index in 0..self.pods.len() {
             if self.pods[index].act(&group, wave, self.now) {
+                self.pods[index].report.round = round;
                 self.store(index);
             }
         }

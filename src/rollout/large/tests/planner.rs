@@ -195,6 +195,19 @@ fn revert_needs_no_canary() {
     fleet.run_until(30, |it| it.count_with("A") == SMALLER);
 }
 
+/// A member does not write only to report that its revision has become stable, so the last report of a dead member can
+/// claim to be testing that revision.
+#[test]
+fn nodes_that_died_earlier_delay_no_edit() {
+    let mut fleet = edited(SMALLER);
+    fleet.run_until(180, |it| it.is_stable("B"));
+    fleet.change_every(50, super::fleet::Pod::die);
+    for name in ["C", "D", "B"] {
+        fleet.edit(name);
+        fleet.run_until(180, |it| it.is_stable(name));
+    }
+}
+
 #[test]
 fn broken_member_is_published() {
     let mut fleet = edited(SMALLER);

@@ -38,14 +38,18 @@ impl Member {
         {
             return Some(Goal::Slot(report, mark, wave.permit.access));
         }
-        let Some(mut report) = self.report(group, held, now) else {
+        let wants = self.wants(group, now);
+        // A member joins when it has been healthy, or for a retry.
+        let joins =
+            self.row().is_some() || self.history > ContainerHistory::New || !wants.is_empty();
+        let (Some(mut report), true) = (self.report(group, held, now), joins) else {
             return Some(Goal::Read);
         };
         // To report a want gives up the slot, and the service may be about to use it.
         let uses_slot =
             facts.usable_slot().is_some() && (self.may_restart() || self.admits_secrets());
         if !takes_slot(held) && !uses_slot {
-            report.wants = self.wants(group, now);
+            report.wants = wants;
             // Nearly every member waits for this permit, so reporting it would add a write for each of them.
             let is_rolling_out = group.phase() == RolloutPhase::Progressing;
             (report.wants)
@@ -141,7 +145,7 @@ impl Member {
         }
     }
 
-    /// Returns the report for a decision about the slot, or `None` if the member has not joined.
+    /// Returns the report for a decision about the slot, or `None` if the member has no revision.
     fn report(&self, group: &Group, decision: SlotDecision, now: Duration) -> Option<Report> {
         let old = self.large.reporter.confirmed();
         let mut row = self.next_row(group, decision, &self.facts(), now)?;
@@ -168,14 +172,22 @@ impl Member {
         } else {
             Vec::new()
         };
+        let waves = self.waves()?;
+        let round = match old {
+            Some(old) if old.row.revision == row.revision && !group.can_fail(row.revision) => {
+                old.round
+            }
+            _ => waves.round,
+        };
         let mut report = Report {
+            round,
             is_verified,
             has_untested_secrets: self.has_untested_secrets(row, now),
             needs_peers: self.local.needs_peers,
             rejection: self.rejection_of(row, old.map(|it| (it.row, it.rejection.as_ref()))),
             warnings,
             secret_names: self.local.secret_names.to_vec(),
-            ..Report::new(self.waves()?.era, row)
+            ..Report::new(waves.era, row)
         };
         // Nor is the end of the trial worth a write.
         let is_trial =

@@ -52,8 +52,11 @@ impl Member {
         now: Duration,
     ) {
         if std::mem::take(&mut self.large.awaits_planner_response) {
-            if let Ok(Response::Survey(survey)) = response {
-                self.review(&survey, now);
+            if let Ok(Response::Survey(survey)) = &response {
+                self.review(survey, now);
+            }
+            if let Some(term) = &mut self.large.term {
+                term.error = response.err();
             }
             return;
         }

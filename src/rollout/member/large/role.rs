@@ -67,6 +67,7 @@ impl Member {
                 number,
                 planner: Planner::default(),
                 write: None,
+                error: None,
             });
         }
         if let Some(term) = &mut self.large.term {
