@@ -75,8 +75,8 @@ pub fn large_group_role(
         permission, names, ..
     } = rbac::rollout_reports(&state);
     let is_granted = |name: &str, verb: &str| {
-        let mut rules = roles.rules();
-        rules.any(|rule| covers_object(rule, permission, name) && covers(rule, "verbs", verb))
+        let mut granted = roles.rules();
+        granted.any(|rule| covers_object(rule, permission, name) && covers(rule, "verbs", verb))
     };
     let mut names = names.iter();
     if names.all(|name| permission.verbs.iter().all(|verb| is_granted(name, verb))) {

@@ -251,9 +251,9 @@ spec:
         assert_eq!(outcome.code, Some(0), "{outcome:?}");
         let role = serde_yaml::Deserializer::from_str(&outcome.stdout).next();
         let role = Value::deserialize(role.expect("a Role")).expect("YAML");
-        let mut rules = role["rules"].as_array().expect("rules").iter();
-        let rule = rules.find(|rule| rule["verbs"] == json!(["get", "create", "patch"]));
-        rule.map(|rule| rule["resourceNames"].clone())
+        let mut all = role["rules"].as_array().expect("rules").iter();
+        let found = all.find(|rule| rule["verbs"] == json!(["get", "create", "patch"]));
+        found.map(|rule| rule["resourceNames"].clone())
     };
     let names = (0..32).map(|shard| format!("kubesup.demo.default.rollout.{shard:02}"));
     let granted = Some(names.collect::<Value>());

@@ -85,8 +85,8 @@ impl GroupRollout {
         let name = patch.shard().name(&self.name);
         let operation = self.shard_operation("update", patch.shard());
         let request = async {
-            let path = self.requests::<ConfigMap>().url_path;
-            let request = http::Request::patch(format!("{path}/{name}"))
+            let collection = self.requests::<ConfigMap>().url_path;
+            let request = http::Request::patch(format!("{collection}/{name}"))
                 .header(http::header::CONTENT_TYPE, "application/json-patch+json")
                 .header(http::header::ACCEPT, METADATA_ONLY)
                 .body(without_managed_fields(patch).to_string().into_bytes())
