@@ -51,7 +51,7 @@ impl TestResults {
 }
 
 /// A member's evidence that a new Pod can start with a revision. The greatest value decides for the group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Evidence {
     /// On this member, startup reads the same files as with a revision that had enough evidence.

@@ -23,7 +23,7 @@ const VERSION: u64 = 5;
 const TEST_LIMIT_ANNOTATION: &str = "kubesup.dev/test-size-limit";
 
 /// The content of the state object's annotations.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct RolloutState {
     /// The rollout, or `None` until the first member has joined.
     pub group: Option<Group>,
@@ -35,7 +35,7 @@ pub struct RolloutState {
 }
 
 /// The content of the [`WAVES_ANNOTATION`].
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub(crate) enum WavesAnnotation {
     #[default]
     Absent,
@@ -45,7 +45,7 @@ pub(crate) enum WavesAnnotation {
 }
 
 /// The rollout of a group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Group {
     /// The workload that owns the members, if a member could read it.
@@ -91,14 +91,14 @@ pub struct Group {
 }
 
 /// The inputs other than the ConfigMaps with which all members run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Context {
     template: Option<TemplateHash>,
     secrets: SecretsId,
 }
 
 /// The two identities of the stable revision's Pod template.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StableTemplate {
     /// The identity that a Pod compares with its own label.
     pub hash: TemplateHash,
@@ -107,7 +107,7 @@ pub struct StableTemplate {
 }
 
 /// What the group knows about its target.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
     /// Only the canary may attempt the target.
@@ -125,7 +125,7 @@ pub enum Stage {
 }
 
 /// The member that goes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Canary {
     /// The member's Pod.
@@ -135,7 +135,7 @@ pub struct Canary {
 }
 
 /// The failure of a target revision. Another Pod wrote the text, so escape it before you print it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Failure {
     /// The name of the Pod on which the revision failed.
     pub pod: String,
@@ -146,7 +146,7 @@ pub struct Failure {
 }
 
 /// The error of a member with [`Load::Rejected`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rejection {
     /// The cause, without private text. Another Pod wrote it, so escape it before you print it.
@@ -156,7 +156,7 @@ pub struct Rejection {
 }
 
 /// The record of one member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(
     clippy::struct_excessive_bools,
@@ -227,7 +227,9 @@ pub enum Outcome {
 }
 
 /// The result of the `check` setting, which does not prevent a first start.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
 #[serde(rename_all = "camelCase")]
 pub enum CheckResult {
     /// The files have passed the check, or the member has no such setting.
@@ -250,7 +252,9 @@ impl CheckResult {
 }
 
 /// A member's result with the inputs that have no canary and no rollback.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
 #[serde(rename_all = "camelCase")]
 pub enum Load {
     /// A Secret or a watched file has no result yet. A change to the cluster state is pending only while it waits for a
@@ -267,7 +271,7 @@ pub enum Load {
 
 /// The role that a member reports to a group that elects a leader. The member derives it from each
 /// [`Promotion`](crate::Promotion).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
     /// No other variant applies.
@@ -280,7 +284,7 @@ pub enum Role {
 }
 
 /// A member's recorded permission to disrupt its program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Slot {
     /// The member may reload its program.
@@ -290,7 +294,7 @@ pub enum Slot {
 }
 
 /// The progress of a rollout.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, derive_more::Display)]
 pub enum RolloutPhase {
     /// The target is neither stable nor failed.
     Progressing,

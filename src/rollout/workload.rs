@@ -18,7 +18,7 @@ pub enum Owner {
 }
 
 /// The facts about a workload that a rollout depends on.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Workload {
     /// The kind and the name.
@@ -73,7 +73,7 @@ impl Workload {
 }
 
 /// The state of a workload's unfinished update.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, derive_more::Display)]
 pub enum Update {
     /// The controller is replacing the Pods.
     #[display("is in progress")]

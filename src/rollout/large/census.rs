@@ -32,7 +32,7 @@ pub enum Presence {
 }
 
 /// One Pod.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
     pub id: PodId,
     pub presence: Presence,
@@ -123,7 +123,7 @@ impl Entry {
 }
 
 /// The Pods that have an endpoint or a report, as of the last survey.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Census {
     entries: BTreeMap<PodId, Entry>,
     taken_at: Duration,

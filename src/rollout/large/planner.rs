@@ -98,7 +98,7 @@ impl Situation<'_> {
 }
 
 /// The responses to the open wave.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Offer {
     number: u64,
     /// The members that have not responded, and their reports.
@@ -107,7 +107,7 @@ struct Offer {
 }
 
 /// The values whose change shows that the group makes progress.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Activity {
     mark: Mark,
     busy: usize,
@@ -116,7 +116,7 @@ struct Activity {
 }
 
 /// The state of one term of a planner.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Planner {
     census: Census,
     /// When the last survey began, and the state's mark at that time.

@@ -30,7 +30,7 @@ const FORMAT_KEY: &str = "format";
 const REPORT_PREFIX: &str = "report.";
 
 /// Everything that the planner and `kubesup rollout status` know about one member.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     pub era: Era,

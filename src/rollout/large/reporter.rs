@@ -7,7 +7,7 @@ use super::{Access, Era, Mark, Report, Shard, ShardId, ShardPatch, Wave};
 use crate::{ErrorKind, PodId, Request, Response, RolloutError, RolloutState};
 
 /// What the member wants its shard to contain.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Goal {
     /// The group is about to become large, which is useful only if the member can write to its shard.
     Probe,
@@ -32,7 +32,7 @@ pub enum Step {
 }
 
 /// What the member knows about its key.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "a member has one value")]
 enum Stored {
     Unknown,
@@ -45,7 +45,7 @@ enum Stored {
 }
 
 /// The request that is in flight.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum InFlight {
     Read,
     Create,
@@ -54,7 +54,7 @@ enum InFlight {
 }
 
 /// One member's connection to its report. At most one request is in flight.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Reporter {
     id: PodId,
     /// `None` while the group is small.

@@ -14,7 +14,7 @@ use crate::{
 ///
 /// It is separate from the state annotation, because kubesup 0.1.0 would drop unknown fields from that. A release that
 /// cannot parse the annotation replaces it, so give each new field a default.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Waves {
     pub(crate) era: Era,
@@ -113,7 +113,7 @@ pub enum Access {
 }
 
 /// The facts about the whole group that the rules of a member need, as the last planner has seen them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
     /// The workload. Its `update` is already the result of [`Workload::unfinished_update`].
@@ -186,7 +186,7 @@ pub struct Progress {
 /// The parts of the state that must not change while a member takes a slot, or while the planner surveys the group.
 ///
 /// The target and the stage are included because kubesup 0.1.0 can change them without closing the wave.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Mark {
     pub era: Era,
     pub number: u64,
