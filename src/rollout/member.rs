@@ -73,6 +73,8 @@ pub struct Member {
     history: ContainerHistory,
     /// Whether a previous container of this Pod has joined the group.
     has_restarted: bool,
+    /// Whether the member has looked for the row of a previous container, in the state or in its report.
+    has_read_row: bool,
     state: MemberState,
     /// The last result of [`Member::choose`]. Its change has become the attempt in `state`.
     decision: Decision,
@@ -134,6 +136,7 @@ impl Member {
             client: Client::default(),
             history: ContainerHistory::New,
             has_restarted: false,
+            has_read_row: false,
             state: MemberState::Waiting,
             decision: Decision {
                 edits,
@@ -379,9 +382,8 @@ impl Member {
             }
             Input::Workload(owner) => self.record_owner(owner),
             Input::Observed(update) => {
-                let is_first = !self.client.has_state();
                 self.client.observe(update);
-                if is_first && !self.is_large() {
+                if self.client.has_state() && !self.is_large() {
                     self.inherit_row();
                 }
             }
@@ -395,8 +397,11 @@ impl Member {
         Vec::new()
     }
 
-    /// Continues after the previous container, if that has left a row.
+    /// Continues after the previous container, if that has left a row. After the first call, the row is this container's.
     fn inherit_row(&mut self) {
+        if std::mem::replace(&mut self.has_read_row, true) {
+            return;
+        }
         let Some(row) = self.row().copied() else {
             return;
         };
