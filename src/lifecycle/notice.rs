@@ -19,6 +19,9 @@ pub enum Drained {
     /// In every EndpointSlice, the Pod is absent, terminating or not serving.
     #[display("this Pod's endpoints were removed")]
     Gone,
+    /// The Pod's own status shows that its endpoints are being removed. A member of a large group does not list them.
+    #[display("this Pod is terminating or not ready")]
+    NotServing,
 }
 
 /// A lifecycle event to log.

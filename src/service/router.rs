@@ -206,7 +206,7 @@ impl Service {
             self.observer.store().is_pod_ready() && self.observer.termination().is_none();
         if self.drains_by_status && !is_serving {
             self.drains_by_status = false;
-            self.feed(Event::Drained(Drained::Gone));
+            self.feed(Event::Drained(Drained::NotServing));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Checks the guarantees over random schedules.
 //!
 //! CI runs fixed seeds. `make simulate` runs new seeds, or those in `TEST_SIMULATION_SEEDS`: one seed, such as `17`, or a
-//! range, such as `0..5000`.
+//! range, such as `0..5000`. Each seed selects one schedule of each [`Size`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,6 +27,15 @@ const SCHEDULES_PER_FAILURE: usize = 2000;
 
 /// The guarantees for which no failure is tolerated: a false report of success, and a second promoted program.
 const FIRM_GUARANTEES: [Guarantee; 2] = [Guarantee::TrueSuccess, Guarantee::OneLeader];
+
+/// The kind of group in a schedule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Size {
+    /// One to five Pods, with the real size limit.
+    Small,
+    /// Four to twelve Pods, with a limit that they usually exceed.
+    Large,
+}
 
 fn random_setup(rng: &mut fastrand::Rng) -> Setup {
     use Strategy::{OnDelete, Recreate, Replace, Surge};
@@ -108,6 +117,22 @@ fn setup_of(seed: u64, rng: &mut fastrand::Rng) -> Setup {
         // With a round trip of more than 600 ms, a member can miss an election.
         latency: setup.latency.min(Duration::from_millis(100)),
         ..setup
+    };
+    if setup.has_package {
+        setup
+    } else {
+        random_chart(setup, rng)
+    }
+}
+
+/// Returns the setup of a group that is large, or that a change of its size can make large.
+fn large_setup(rng: &mut fastrand::Rng) -> Setup {
+    let setup = Setup {
+        has_canary: true,
+        replicas: rng.usize(4..=12),
+        size_limit: rng.choice([3, 3, 6]),
+        budget: Count(rng.choice([1, 2, 3]).unwrap()),
+        ..random_setup(rng)
     };
     if setup.has_package {
         setup
@@ -218,12 +243,42 @@ fn random_change(rng: &mut fastrand::Rng, world: &World) -> Change {
     change
 }
 
+/// Makes a change in a large group. A quarter of the changes concern its size, its planner or its reports.
+fn change_large_group(world: &mut World, rng: &mut fastrand::Rng) {
+    let pod = rng.usize(..world.pods.len());
+    let change = match rng.u8(..12) {
+        0 => Change::Scale(rng.u8(1..=12)),
+        1 => {
+            let losses = [
+                Change::Delete,
+                Change::ForceDelete,
+                Change::LoseNode,
+                Change::Crash,
+            ];
+            rng.choice(losses).unwrap()(world.planner().unwrap_or(pod))
+        }
+        2 => {
+            world.change(rng
+                .choice([Change::DeleteShard, Change::DamageShard])
+                .unwrap()(pod));
+            // An idle group learns of the loss from the next `kubesup rollout status`.
+            return world.schedule(secs(rng.u64(..30)), Change::Audit);
+        }
+        _ => random_change(rng, world),
+    };
+    world.change(change);
+}
+
 /// Runs the schedule of a seed, which has up to seven changes. Returns the world and the number of changes.
-fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
+fn simulate(size: Size, seed: u64, has_timeline: bool) -> (World, usize) {
     let mut rng = fastrand::Rng::with_seed(seed);
     // A separate stream, so that the binds do not affect the choice of the other changes.
     let mut bind_rng = fastrand::Rng::with_seed(!seed);
-    let setup = weaken_evidence(setup_of(seed, &mut rng), &mut rng);
+    let setup = match size {
+        Size::Small => setup_of(seed, &mut rng),
+        Size::Large => large_setup(&mut rng),
+    };
+    let setup = weaken_evidence(setup, &mut rng);
     let mut world = World::warm(Setup {
         has_binds: bind_rng.u8(..5) == 0,
         ..setup
@@ -234,7 +289,10 @@ fn simulate(seed: u64, has_timeline: bool) -> (World, usize) {
     world.shuffle = Some(rng.fork());
     let (total, mut changes) = (rng.usize(1..=7), 0);
     while changes < total && world.violation().is_none() {
-        world.change(random_change(&mut rng, &world));
+        match size {
+            Size::Small => world.change(random_change(&mut rng, &world)),
+            Size::Large => change_large_group(&mut world, &mut rng),
+        }
         changes += 1;
         let longest = rng
             .choice([2_000, 10_000, 25_000, 50_000, 200_000])
@@ -257,8 +315,8 @@ struct Outcome {
     excuses: BTreeSet<Excuse>,
 }
 
-fn outcome(seed: u64) -> Outcome {
-    let result = std::panic::catch_unwind(|| simulate(seed, false));
+fn outcome(size: Size, seed: u64) -> Outcome {
+    let result = std::panic::catch_unwind(|| simulate(size, seed, false));
     let (world, changes) = result.unwrap_or_else(|_| panic!("seed {seed} panics"));
     Outcome {
         changes,
@@ -374,14 +432,14 @@ impl fmt::Display for Report {
 /// Runs the seeds, and prints the report. Also prints the timeline of a single seed, or of the shortest schedule that
 /// fails.
 #[expect(clippy::print_stdout, reason = "the report is part of the result")]
-fn run_schedules(seeds: Range<u64>) -> Report {
+fn run_schedules(size: Size, seeds: Range<u64>) -> Report {
     let seeds: Vec<_> = seeds.collect();
     assert!(!seeds.is_empty(), "TEST_SIMULATION_SEEDS selects no seed");
-    let mut outcomes = map_in_parallel(&seeds, |seed| outcome(*seed));
+    let mut outcomes = map_in_parallel(&seeds, |seed| outcome(size, *seed));
     outcomes.sort();
     let is_shown = |it: &&Outcome| it.violation.is_some() || outcomes.len() == 1;
     let timeline = outcomes.iter().find(is_shown).map(|Outcome { seed, .. }| {
-        let (world, _) = simulate(*seed, true);
+        let (world, _) = simulate(size, *seed, true);
         format!("seed {seed}: {:?}\n{}\n", world.setup, world.log.timeline())
     });
     let report = Report::new(&outcomes);
@@ -396,13 +454,13 @@ fn assert_none(errors: &[String]) {
 
 #[test]
 fn guarantees_hold_in_few_random_schedules() {
-    assert_none(&run_schedules(0..16).errors_of_fixed_seeds());
+    assert_none(&run_schedules(Size::Small, 0..16).errors_of_fixed_seeds());
 }
 
 #[test]
 #[ignore = "needs a minute of CPU time: run make test-exhaustive"]
 fn guarantees_hold_in_random_schedules() {
-    assert_none(&run_schedules(0..250).errors_of_fixed_seeds());
+    assert_none(&run_schedules(Size::Small, 0..250).errors_of_fixed_seeds());
 }
 
 /// The rates of the excuses are checked only with the default seeds, because other seeds can exceed one by chance.
@@ -410,11 +468,18 @@ fn guarantees_hold_in_random_schedules() {
 #[ignore = "needs minutes of CPU time: run make soak"]
 fn soak_guarantees_hold_in_many_random_schedules() {
     let selected = selected_seeds();
-    let report = run_schedules(selected.clone().unwrap_or(0..100_000));
+    let report = run_schedules(Size::Small, selected.clone().unwrap_or(0..100_000));
     assert_none(&report.errors_of_new_seeds());
     if selected.is_none() {
         assert_none(&report.exceeded_limits(|it| it.limit_in_1000() * report.schedules / 1000));
     }
+}
+
+#[test]
+#[ignore = "needs minutes of CPU time: run make soak"]
+fn soak_guarantees_hold_in_many_large_groups() {
+    let seeds = selected_seeds().unwrap_or(0..10_000);
+    assert_none(&run_schedules(Size::Large, seeds).errors_of_new_seeds());
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod charts;
 mod evidence;
 mod faults;
 mod groups;
+mod large;
 mod leaders;
 mod programs;
 mod regressions;

@@ -634,13 +634,16 @@ fn different_settings_warn_and_use_lowest_budget() {
 }
 
 #[test]
-fn oversized_group_holds_edits() {
+fn oversized_group_without_shards_holds_edits() {
     let mut world = group(1, Reload::Confirming);
+    world.shards.is_forbidden = true;
     world.set_pending_replicas(MAX_MEMBERS);
     world.change(Change::Edit(New));
     world.run(3600);
     assert_eq!(world.log.selections, []);
-    assert_eq!(world.errors(0), [Problem::TooManyMembers(201).to_string()]);
+    let forbidden = Problem::Request(RolloutError::new(ErrorKind::Rejected, "Rejected"));
+    let problems = [Problem::TooManyMembers(201), forbidden];
+    assert_eq!(world.errors(0), problems.map(|it| it.to_string()));
     world.set_pending_replicas(0);
     world.within(90, |it| it.all_run(New) && it.gate() == Complete);
 }
@@ -660,9 +663,11 @@ fn surge_does_not_count_toward_limit() {
     assert_eq!(summary.problems, []);
 }
 
-/// Returns a group that has grown beyond the limit in the last window of an edit. Its last Pod has not joined.
+/// Returns a group that has grown beyond the limit in the last window of an edit, and whose Role lacks the shards. Its
+/// last Pod has not joined.
 fn oversized_during_rollout() -> World {
     let mut world = after(Change::Edit(New));
+    world.shards.is_forbidden = true;
     world.within(60, |it| it.all_run(New));
     world.set_pending_replicas(MAX_MEMBERS);
     world.change(Change::Scale(4));

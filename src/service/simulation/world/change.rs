@@ -1,5 +1,7 @@
 //! Defines what operators and faults do to a world.
 
+use std::time::Duration;
+
 use super::gate::Gate;
 use super::pod::Status;
 use super::{Access, Channel, Edit, Image, World};
@@ -226,6 +228,11 @@ impl World {
             self.spec.is_outdated = true;
         }
         self.propagate();
+    }
+
+    /// Makes the change after this delay, if it is possible then.
+    pub fn schedule(&mut self, delay: Duration, change: Change) {
+        self.scheduled.push((self.now + delay, change));
     }
 
     fn edit(&mut self, edit: Edit) {

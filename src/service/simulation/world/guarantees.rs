@@ -192,6 +192,12 @@ impl World {
         if disruption == Disruption::Reload && previous == Some(content) {
             return;
         }
+        // Like that of a bind, the reload of new peers needs no slot.
+        let members = content.members;
+        let has_only_new_peers = previous.is_some_and(|it| Content { members, ..it } == content);
+        if disruption == Disruption::Reload && self.setup.lists_peers && has_only_new_peers {
+            return;
+        }
         if disruption == Disruption::Restart {
             self.pods[index].history.restarts_early =
                 !self.has_worked(&self.pods[index], self.view_delay());

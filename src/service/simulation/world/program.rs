@@ -87,6 +87,8 @@ pub enum Edit {
     Newer,
     /// It works, but is too large for the state object.
     Huge,
+    /// It works. As a template, it lists the peers.
+    ListsPeers,
     /// It works, but exists only in a forged state.
     Forged,
     /// The program is unhealthy with the image `V1`.
@@ -123,7 +125,9 @@ pub const NAMES: [&str; 2] = ["web", "web-renamed"];
 
 static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::new(|| {
     use Edit::*;
-    let good = [Old, New, Newer, Huge, Forged, NeedsV2, StartOnly];
+    let good = [
+        Old, New, Newer, Huge, ListsPeers, Forged, NeedsV2, StartOnly,
+    ];
     let bad = [
         SlowlyHarmful,
         ReloadOnly,
@@ -142,6 +146,7 @@ static REVISIONS: LazyLock<Vec<(Edit, usize, ConfigMapRevision)>> = LazyLock::ne
     for edit in good.into_iter().chain(bad) {
         let value = match edit {
             Huge => format!("edit = 'Huge' #{}", "x".repeat(MAX_STORED_BYTES - 21)),
+            ListsPeers => "edit = 'ListsPeers' #{{len svc.members}}".to_owned(),
             Invalid => "edit = Invalid".to_owned(),
             _ => format!("edit = '{edit:?}'"),
         };
