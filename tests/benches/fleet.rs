@@ -1,4 +1,4 @@
-//! `make fleet`: runs many supervisors as local processes against one real API server and prints the table for
+//! `make fleet`: runs many supervisors as local processes against one real API server and prints the tables for
 //! `tests/benches/README.md`. The baselines come from the same run. The exit status is 1 if a budget is missed.
 #![expect(
     unreachable_pub,
@@ -13,6 +13,7 @@
 
 mod fleet {
     pub mod bounds;
+    pub mod canary;
     pub mod cleanup;
     pub mod counts;
     pub mod group;
@@ -26,6 +27,7 @@ mod fleet {
 mod measure;
 
 use fleet::bounds::{Machine, raise_open_files};
+use fleet::canary;
 use fleet::cleanup::run_with_cleanup;
 use fleet::group::Group;
 use fleet::scenarios::{SCENARIOS, Scenario};
@@ -45,7 +47,8 @@ fn main() {
         args.partition(|word| word.parse::<usize>().is_ok());
     let supervisors = numbers.first().and_then(|number| number.parse().ok());
     let supervisors = supervisors.unwrap_or(SUPERVISORS).max(1);
-    let known = SCENARIOS.map(|scenario| scenario.name);
+    let mut known = SCENARIOS.map(|scenario| scenario.name).to_vec();
+    known.push(canary::NAME);
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
         eprintln!(
             "unknown scenario {unknown}: expected one of {}",
@@ -53,6 +56,17 @@ fn main() {
         );
         std::process::exit(2);
     }
+    let wants_scenarios = names.is_empty() || names.iter().any(|name| *name != canary::NAME);
+    let is_large = supervisors > canary::MAX_SMALL_GROUP;
+    let names_canary = names.iter().any(|name| *name == canary::NAME);
+    if names_canary && !is_large {
+        eprintln!(
+            "cannot measure a large group of {supervisors} Pods: set N above {}",
+            canary::MAX_SMALL_GROUP
+        );
+        std::process::exit(2);
+    }
+    let wants_canary = names_canary || (names.is_empty() && is_large);
     let is_selected = |scenario: &Scenario| {
         names.is_empty()
             || scenario.name == "start"
@@ -66,9 +80,18 @@ fn main() {
             std::process::exit(1);
         }
         raise_open_files();
-        let table = measure_all(supervisors, &parts);
-        let missed = table.missed_budgets();
-        println!("\n{table}\n{missed} budgets missed");
+        let mut missed = 0;
+        if wants_canary {
+            let results = canary::Results::measure(supervisors);
+            missed += results.missed_budgets();
+            println!("\n{results}");
+        }
+        if wants_scenarios {
+            let table = measure_all(supervisors, &parts);
+            missed += table.missed_budgets();
+            println!("\n{table}");
+        }
+        println!("{missed} budgets missed");
         if missed > 0 {
             std::process::exit(1);
         }

@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 use super::api_server::User;
 use super::namespace::Namespace;
 
+/// The namespace whose service accounts are also logged.
+pub const AUDITED_NAMESPACE: &str = "audited";
+
 /// Returns an audit policy that logs each kubesup request on completion, and each watch also when it starts.
 pub(super) fn policy() -> String {
     let users = [User::Kubesup.name(), User::Second.name()];
@@ -15,7 +18,11 @@ pub(super) fn policy() -> String {
         "apiVersion": "audit.k8s.io/v1",
         "kind": "Policy",
         "omitStages": ["RequestReceived"],
-        "rules": [{"level": "Metadata", "users": users}, {"level": "None"}],
+        "rules": [
+            {"level": "Metadata", "users": users},
+            {"level": "Metadata", "userGroups": [format!("system:serviceaccounts:{AUDITED_NAMESPACE}")]},
+            {"level": "None"},
+        ],
     });
     policy.to_string()
 }

@@ -199,7 +199,8 @@ fn pod(number: usize) -> String {
     format!("{SERVICE}-{number}")
 }
 
-fn address(number: usize) -> String {
+/// Returns a distinct Pod IP for each number.
+pub fn address(number: usize) -> String {
     let (high, low) = (number / 250, number % 250 + 1);
     format!("10.{}.{}.{low}", 1 + high / 250, high % 250)
 }

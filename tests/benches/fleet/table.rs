@@ -168,7 +168,7 @@ impl fmt::Display for Table {
 }
 
 /// Formats a value with about three significant digits and its unit.
-fn format_value(value: f64, unit: &str) -> String {
+pub fn format_value(value: f64, unit: &str) -> String {
     if !value.is_finite() {
         return "–".to_owned();
     }
