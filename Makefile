@@ -11,6 +11,8 @@ host := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
 RUST_TARGET ?= $(host)
 TARGET_RUSTC ?= $(or $(RUSTC),rustc)
 linker := $(if $(filter-out $(host),$(RUST_TARGET)),-C linker=$(subst -unknown,,$(RUST_TARGET))-gcc)
+# Only node-programs sets this variable. The assignment overrides the environment.
+features :=
 binaries = target/$(RUST_TARGET)/$(PROFILE)
 optimized := target/$(host)/dist/kubesup
 cargo_home := $(or $(CARGO_HOME),$(HOME)/.cargo)
@@ -181,7 +183,7 @@ bench: build-optimized ## Measure one Pod and one rollout [PART=start] [COMPARE=
 	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/$(optimized)" KUBESUP_COMPARE="$(COMPARE)" $(bench) budgets -- $(PART)
 
-fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [PART=edit]
+fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [PART=canary]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
 	@$(require)
 	@$(install) $(control_plane)
@@ -209,7 +211,7 @@ test-publish: ## Publish a signed release to a registry on a real node, and inst
 ##@ Build and release
 
 build: ## Build the static binary: target/<host>/release/kubesup
-	$(static) $(program) --profile $(PROFILE) $(linked)
+	$(static) $(program) --profile $(PROFILE) $(features) $(linked)
 
 build-optimized: ## Build the smaller and faster binary of a release: target/<host>/dist/kubesup
 	@$(MAKE) --no-print-directory build PROFILE=dist
@@ -234,7 +236,7 @@ manual-program:
 	cargo build --locked --example manual
 	install -D target/debug/examples/manual $(binaries)/examples/manual
 
-# The programs for the test node.
+# The programs for the test node. Only this build lets a test lower the size above which a group is large.
 node-programs:
 	@$(require) utilities root debian go
-	@$(MAKE) --no-print-directory demo-program manual-program build
+	@$(MAKE) --no-print-directory demo-program manual-program build $(if $(filter release,$(PROFILE)),features=--features=test-size-limit)

@@ -105,6 +105,9 @@ run_on_node "$here/habitat.sh"
 echo "# a node agent on three nodes"
 run_on_node "$here/agent.sh"
 
+echo "# large groups on three nodes"
+run_on_node "$here/large-groups.sh"
+
 echo "# the etcd example"
 run_on_node "$here/etcd.sh"
 
