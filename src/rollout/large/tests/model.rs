@@ -27,7 +27,7 @@ fn count(cluster: &SimCluster, matches: impl Fn(&SimMember) -> bool) -> usize {
     cluster.members().filter(|member| matches(member)).count()
 }
 
-const RULES: [Condition; 5] = [
+const RULES: [Condition; 6] = [
     ("at most the budget uses a slot", |model, cluster| {
         count(cluster, SimMember::uses_slot) <= usize::from(model.bounds.budget)
     }),
@@ -39,6 +39,9 @@ const RULES: [Condition; 5] = [
     }),
     ("a proven edit has been verified", |_, cluster| {
         cluster.has_verified || cluster.version.group().stage != Stage::Proven
+    }),
+    ("no late write replaces a report unnoticed", |_, cluster| {
+        !cluster.has_unnoticed_write()
     }),
     ("a complete edit is on every member", |model, cluster| {
         cluster.members().all(|it| it.revision == *EDIT)
@@ -271,7 +274,7 @@ fn failure_stops_open_wave_despite_stale_watch() {
 }
 
 #[test]
-fn failure_invalidates_slow_survey() {
+fn failure_stops_open_wave_despite_slow_request() {
     let bounds = Bounds {
         waves: 3,
         ..pair(Faults {
@@ -306,5 +309,60 @@ fn new_era_ignores_old_reports() {
     assert_holds(
         scaled(&[4, 2, 4], NONE),
         &[event!(Shrunk), event!(EnlargedWithOldReports)],
+    );
+}
+
+#[test]
+fn survey_is_discarded_if_late_write_closes_wave() {
+    let faults = Faults {
+        losses: 1,
+        delays: 1,
+        pauses: 1,
+        ..NONE
+    };
+    assert_holds(pair(faults), &[event!(LateWriteApplied), COMPLETE]);
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn slot_in_row_survives_container_restart() {
+    let bounds = scaled(
+        &[2, 4],
+        Faults {
+            restarts: 1,
+            ..NONE
+        },
+    );
+    assert_holds(
+        bounds,
+        &[event!(EnlargedWithSlot), event!(RestartedWithSlot)],
+    );
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn single_canary_across_two_eras() {
+    let bounds = Bounds {
+        budget: 2,
+        stage: Stage::Canary,
+        ..scaled(&[4, 2, 4], NONE)
+    };
+    assert_holds(bounds, &[event!(EnlargedWithOldReports)]);
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn rollback_survives_container_restart() {
+    let bounds = Bounds {
+        waves: 3,
+        ..pair(Faults {
+            failures: 1,
+            restarts: 1,
+            ..NONE
+        })
+    };
+    assert_holds(
+        bounds,
+        &[event!(FailedDuringWave), event!(RestartedWithSlot)],
     );
 }

@@ -44,7 +44,7 @@ pub struct Faults {
     pub takeovers: u8,
     /// The planner's Pod disappears. This allows one more takeover.
     pub deaths: u8,
-    /// A Pod with the old revision appears. Its ID lies between those of the first two.
+    /// A Pod with the old revision appears. Its ID lies between the two lowest.
     pub joins: u8,
     /// A member that has the edit records its failure.
     pub failures: u8,
@@ -124,6 +124,7 @@ pub struct SimCluster {
 
 thread_local! {
     static VERDICTS: Cache<Verdict> = Cache::new();
+    static UNNOTICED: Cache<bool> = Cache::new();
     static VERIFIED: Cache<bool> = Cache::new();
 }
 
@@ -145,7 +146,9 @@ impl SimCluster {
     pub fn new(bounds: &Bounds) -> SimCluster {
         let (limit, replicas) = (SizeLimit::for_tests(bounds.limit), bounds.replicas[0]);
         let positions = (0..).filter(|it| *it != JOINER).take(bounds.pods);
-        let ids: Vec<_> = positions.map(pod_id).collect();
+        let mut ids: Vec<_> = positions.map(pod_id).collect();
+        // The first Pod becomes the planner. With the highest ID, it opens waves for the others before its own.
+        ids.reverse();
         let mut group = server::group(bounds.stage.clone());
         let mut state = if limit.is_exceeded_by(replicas) {
             let waves = Waves::new(Era::new(ids[0], ""), &group, workload(replicas));
@@ -201,6 +204,23 @@ impl SimCluster {
             Summary::of_large_group(&self.version.state, &snapshot.survey(), None).verdict(*EDIT)
         };
         Some(VERDICTS.with(|cache| cache.get(&(&self.version, &snapshot), verdict)))
+    }
+
+    /// Returns whether a member that has nothing to send is wrong about its stored report.
+    pub fn has_unnoticed_write(&self) -> bool {
+        self.pods.iter().any(|Pod { member, flight, .. }| {
+            let is_wrong = || {
+                let is_idle = member.step(&Input::Send(Task::Report)).is_none();
+                let stored = || {
+                    let mut shards = self.shards.iter().filter_map(Shared::parse);
+                    shards.find_map(|shard| shard.entries().get(&member.id)?.report.clone())
+                };
+                is_idle && stored().as_deref() != member.reporter.confirmed()
+            };
+            flight.is_none()
+                && member.view.state.is_large()
+                && UNNOTICED.with(|cache| cache.get(&(member, &self.shards), is_wrong))
+        })
     }
 
     /// Lists the actions that may be possible. [`SimCluster::apply`] decides.
