@@ -440,7 +440,9 @@ fn run_schedules(size: Size, seeds: Range<u64>) -> Report {
     let is_shown = |it: &&Outcome| it.violation.is_some() || outcomes.len() == 1;
     let timeline = outcomes.iter().find(is_shown).map(|Outcome { seed, .. }| {
         let (world, _) = simulate(size, *seed, true);
-        format!("seed {seed}: {:?}\n{}\n", world.setup, world.log.timeline())
+        let (timeline, verdict) = (world.log.timeline(), world.verdict());
+        let waiting = world.summary().waiting;
+        format!("seed {seed}: {:?}\n{timeline}\nGATE {verdict:?} {waiting:?}\n", world.setup)
     });
     let report = Report::new(&outcomes);
     print!("{}{report}", timeline.unwrap_or_default());
