@@ -357,7 +357,9 @@ impl Planner {
             situation,
             planner: host.id,
         };
-        let is_rolling_out = group.phase() == RolloutPhase::Progressing
+        // The edit of an undone release waits for the user, whose command asks for a planner.
+        let is_held = group.is_undone(situation.workload) && !situation.is_updating();
+        let is_rolling_out = (group.phase() == RolloutPhase::Progressing && !is_held)
             || group.stage == Stage::Promoted
             || self.last_window.is_some();
         // A paused update can last forever. Its next Pod asks for a planner.

@@ -442,7 +442,10 @@ fn run_schedules(size: Size, seeds: Range<u64>) -> Report {
         let (world, _) = simulate(size, *seed, true);
         let (timeline, verdict) = (world.log.timeline(), world.verdict());
         let waiting = world.summary().waiting;
-        format!("seed {seed}: {:?}\n{timeline}\nGATE {verdict:?} {waiting:?}\n", world.setup)
+        format!(
+            "seed {seed}: {:?}\n{timeline}\nGATE {verdict:?} {waiting:?}\n",
+            world.setup
+        )
     });
     let report = Report::new(&outcomes);
     print!("{}{report}", timeline.unwrap_or_default());

@@ -107,7 +107,7 @@ impl Member {
         match self.group() {
             Some(group) => {
                 self.has_new_edit()
-                    || group.phase() == RolloutPhase::Progressing
+                    || (group.phase() == RolloutPhase::Progressing && self.held_target().is_none())
                     || group.stage == Stage::Promoted
                     || !self.wants(group, now).is_empty()
             }

@@ -140,7 +140,7 @@ impl World {
             Change::Hang(_) => pod.is_some_and(|pod| pod.loaded().is_some() && !pod.is_hung()),
             Change::Retry => is_writable && self.state.retry().is_ok(),
             Change::Promote | Change::Forge => is_writable && self.state.group.is_some(),
-            Change::Audit => is_writable && self.state.audit().is_some(),
+            Change::Audit => self.state.audit().is_some(),
             Change::Reset | Change::Access(..) => is_writable,
             _ => pod.is_none() || container.is_some(),
         }
@@ -148,6 +148,10 @@ impl World {
 
     /// Makes the change, if it is possible.
     pub fn change(&mut self, change: Change) {
+        // The command keeps trying until it can write.
+        if change == Change::Audit && self.access != Access::Full {
+            return self.schedule(secs(10), change);
+        }
         if !self.is_possible(change) {
             return;
         }
