@@ -215,6 +215,8 @@ impl Planner {
             match waves.wave {
                 Some(_) if is_wave_over || has_changed => next.close(),
                 Some(_) => {}
+                // A member that has joined since the last wave would ignore the next one, which is the canary's.
+                None if group.target != stored.target => next.close(),
                 None => self.open_wave(&mut group, &mut next, &situation, host),
             }
             self.audit(&mut next, &situation);

@@ -52,6 +52,16 @@ fn edit_reaches_canary_then_tenth_then_all() {
     assert!(fleet.state_writes <= 35, "{}", fleet.state_writes);
 }
 
+/// A member uses no wave whose number is less than two above the number that it read after its first report.
+#[test]
+fn member_that_joined_before_edit_can_use_first_wave() {
+    let mut fleet = Fleet::new(SMALLER);
+    let joined_at = fleet.waves().number;
+    fleet.edit("B");
+    fleet.run_until(10, |it| it.waves().wave.is_some());
+    assert!(fleet.waves().number >= joined_at + 2);
+}
+
 #[test]
 fn restarts_leave_room_for_dead_nodes() {
     let mut fleet = edited(SIZE);
