@@ -8,9 +8,13 @@ use crate::support::repository;
 
 /// Returns each package of the default members with the features that Cargo enables for these kinds of dependencies.
 fn features(edges: &str) -> BTreeSet<String> {
+    tree(&["--edges", edges])
+}
+
+fn tree(arguments: &[&str]) -> BTreeSet<String> {
     let output = Command::new("cargo")
         .args(["tree", "--frozen", "--prefix=none", "--format={p} [{f}]"])
-        .args(["--edges", edges])
+        .args(arguments)
         .current_dir(repository())
         .output()
         .expect("cargo starts");
@@ -29,6 +33,20 @@ fn tests_reuse_build_of_demo() {
         rebuilt.is_empty(),
         "a dev-dependency adds features to {rebuilt:#?}; add it to tests/features/Cargo.toml"
     );
+}
+
+/// With that feature, an annotation on the state object lowers the size of a large group.
+#[test]
+fn only_tests_have_test_support() {
+    let has_support = |line: &String| line.contains("test-support");
+    let tests = features("normal,build,dev");
+    let rollout = tests.iter().find(|it| it.starts_with("kubesup-rollout "));
+    assert!(rollout.is_some_and(has_support), "{rollout:?}");
+
+    // The Makefile builds each binary that it ships with this selection.
+    let release = tree(&["--package", "kubesup", "--edges", "normal,build"]);
+    assert!(release.iter().any(|it| it.starts_with("kubesup-rollout ")));
+    assert_eq!(release.iter().find(|it| has_support(it)), None);
 }
 
 #[test]

@@ -75,16 +75,24 @@ pub struct Group {
     pub latest: String,
     /// Whether [`Group::grant`] includes the Deployment.
     pub may_read_workload: bool,
+    /// The verbs that [`Group::grant`] grants on the reports of a large group.
+    pub report_verbs: &'static [&'static str],
+    /// Whether each Pod has a `Ready` condition, which a member of a large group needs.
+    pub has_ready_conditions: bool,
     /// Whether new containers know their Pod's UID, without which they read no cache.
     pub reads_cache: bool,
     /// The proxy through which new containers connect to the API server.
     pub proxy: Option<TcpProxy>,
     /// The Pod whose kubesup is suspended. Its endpoint is not ready, as on a lost node.
     pub suspended: Option<u8>,
+    /// The Pod whose kubesup is suspended while its endpoint stays ready, as on a node that has just been lost.
+    pub frozen: Option<u8>,
     /// The UID and the container of each Pod.
     pub pods: BTreeMap<u8, (String, Option<Kubesup>)>,
     /// Additional endpoints without a Pod.
     pub strangers: u8,
+    /// Additional endpoints without a Pod, with these names and UIDs.
+    pub named_strangers: Vec<(&'static str, String)>,
     published: Vec<Value>,
 }
 
@@ -121,11 +129,15 @@ impl Group {
             arguments: &[],
             latest: String::new(),
             may_read_workload: true,
+            report_verbs: &[],
+            has_ready_conditions: false,
             reads_cache: false,
             proxy: None,
             suspended: None,
+            frozen: None,
             pods: BTreeMap::new(),
             strangers: 0,
+            named_strangers: Vec::new(),
             published: Vec::new(),
         };
         let journals = group.journals.path().display().to_string();
@@ -206,6 +218,11 @@ impl Group {
 
     /// Grants the permissions of a member, with these verbs on the state.
     pub fn grant(&self, verbs: &[&str]) {
+        self.grant_to(User::Kubesup, verbs);
+    }
+
+    /// Like `grant`, for this user.
+    pub fn grant_to(&self, user: User, verbs: &[&str]) {
         let rule = |resource: &str, name: &str, verbs: &[&str]| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": verbs});
         let mut rules = vec![
             rule("configmaps", "demo-config", &["list", "watch"]),
@@ -216,6 +233,9 @@ impl Group {
         if !verbs.is_empty() {
             rules.push(rule("configmaps", STATE, verbs));
         }
+        if !self.report_verbs.is_empty() {
+            rules.push(json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": shard_names(), "verbs": self.report_verbs}));
+        }
         if self.annotations["kubesup.dev/bind"].is_string() {
             rules.push(rule("services", "db", &["list", "watch"]));
         }
@@ -225,7 +245,7 @@ impl Group {
         if self.annotations["kubesup.dev/topology"] == "leader" {
             rules.push(json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "list", "watch", "create", "update", "patch"]}));
         }
-        self.namespace.role(minimal_rules(&rules));
+        self.namespace.role_of(user, minimal_rules(&rules));
     }
 
     pub fn edit(&mut self, greeting: &str) {
@@ -394,7 +414,12 @@ impl Group {
 
     /// Runs `kubesup rollout status --wait`, and keeps the EndpointSlice up to date until it exits.
     pub fn wait(&mut self, timeout: &str) -> Outcome {
-        let kubeconfig = self.namespace.server.kubeconfig(User::Kubesup);
+        self.wait_as(User::Kubesup, timeout)
+    }
+
+    /// Like `wait`, with this user's permissions.
+    pub fn wait_as(&mut self, user: User, timeout: &str) -> Outcome {
+        let kubeconfig = self.namespace.server.kubeconfig(user);
         let namespace = self.namespace.name.clone();
         let arguments = [
             "rollout",
@@ -444,19 +469,39 @@ impl Group {
             })
         };
         let pods = self.pods.iter().map(|(number, (uid, _))| {
-            let ready = self.suspended != Some(*number)
-                && matches!(self.kubesup(*number).try_get("/readyz"), Ok((200, _)));
+            let ready = self.frozen == Some(*number)
+                || (self.suspended != Some(*number)
+                    && matches!(self.kubesup(*number).try_get("/readyz"), Ok((200, _))));
             endpoint(*number, 1, uid, ready)
         });
         let strangers = (0..self.strangers).map(|it| endpoint(it, 2, &format!("{it:08}"), true));
-        let endpoints: Vec<Value> = pods.chain(strangers).collect();
+        let named = (0..).zip(&self.named_strangers).map(|(it, (name, uid))| {
+            let mut endpoint = endpoint(it, 3, uid, true);
+            endpoint["targetRef"]["name"] = json!(name);
+            endpoint
+        });
+        let endpoints: Vec<Value> = pods.chain(strangers).chain(named).collect();
         if self.published != endpoints {
+            if self.has_ready_conditions {
+                let changed = endpoints.iter().take(self.pods.len());
+                let changed = changed.filter(|it| !self.published.contains(it));
+                changed.for_each(|it| self.set_ready_condition(it));
+            }
             self.namespace.put::<EndpointSlice>(json!({
                 "metadata": {"name": "demo-1", "labels": {"kubernetes.io/service-name": SERVICE}},
                 "addressType": "IPv4", "endpoints": endpoints,
             }));
             self.published = endpoints;
         }
+    }
+
+    /// Gives the Pod of an endpoint the same readiness.
+    fn set_ready_condition(&self, endpoint: &Value) {
+        let is_ready = endpoint["conditions"]["ready"] == true;
+        let status = if is_ready { "True" } else { "False" };
+        let name = endpoint["targetRef"]["name"].as_str().expect("a name");
+        let conditions = json!({"conditions": [{"type": "Ready", "status": status}]});
+        self.namespace.status(name, conditions);
     }
 
     /// Keeps the EndpointSlice up to date until the observed value satisfies the condition.
@@ -584,6 +629,11 @@ impl Drop for Group {
             eprintln!("demo-{number} loaded {:?}:\n{log}", self.journal(*number));
         }
     }
+}
+
+/// Returns the names of the ConfigMaps with the reports of a large group.
+pub fn shard_names() -> Vec<String> {
+    (0..32).map(|it| format!("{STATE}.{it:02}")).collect()
 }
 
 pub fn run(kubeconfig: &Path, namespace: &str, arguments: &[&str]) -> Outcome {

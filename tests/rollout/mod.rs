@@ -6,6 +6,7 @@ mod format;
 mod group;
 mod ignored_check;
 mod invalid_state;
+mod large;
 mod output;
 mod progress;
 mod success;
