@@ -125,6 +125,13 @@ impl Fixture {
                 let group = canary_group(&fixture.namespace);
                 (fixture, Some(group))
             }
+            "docs/how-to/run-a-large-group.md" => {
+                let fixture = Fixture::new(Namespace::new(server));
+                let state = "kubectl create configmap kubesup.demo.default.rollout";
+                fixture.shell(state).expect("the rollout state");
+                let group = canary_group(&fixture.namespace);
+                (fixture, Some(group))
+            }
             "examples/nginx/README.md" | "examples/haproxy/README.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
                 let web = "kubectl create deployment web --image=web && kubectl expose deployment web --port=80 && \
