@@ -361,9 +361,12 @@ impl Planner {
         };
         // The edit of an undone release waits for the user, whose command asks for a planner.
         let is_held = group.is_undone(situation.workload) && !situation.is_updating();
-        let is_rolling_out = (group.phase() == RolloutPhase::Progressing && !is_held)
-            || group.stage == Stage::Promoted
-            || self.last_window.is_some();
+        let is_rolling_out = if group.stage == Stage::Promoted {
+            // A promoted edit ends only if it works on some member, which then claims the role.
+            (stage::working_rows(group, situation.census, group.target).next()).is_some()
+        } else {
+            (group.phase() == RolloutPhase::Progressing && !is_held) || self.last_window.is_some()
+        };
         // A paused update can last forever. Its next Pod asks for a planner.
         let is_releasing = match situation.workload.update {
             Some(update) => update == Update::Progressing,

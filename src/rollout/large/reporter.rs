@@ -4,7 +4,7 @@
 //! send each request.
 
 use super::{Access, Era, Mark, Report, Shard, ShardId, ShardPatch, Wave};
-use crate::{ErrorKind, PodId, Request, Response, RolloutError, RolloutState};
+use crate::{ErrorKind, PodId, Request, Response, RolloutError, RolloutState, Slot};
 
 /// What the member wants its shard to contain.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -182,6 +182,11 @@ impl Reporter {
                 let report = goal.report();
                 if !report.is_some_and(Report::is_busy) {
                     self.access = None;
+                }
+                // A wave permits one restart. By the next one, the group may have lost other members.
+                let slots = [self.confirmed(), report].map(|it| it.and_then(|it| it.row.slot));
+                if slots == [Some(Slot::Restart), Some(Slot::Reload)] {
+                    self.access = self.access.min(Some(Access::Reload));
                 }
                 let previous = match &self.stored {
                     Stored::Key { value, .. } => value.as_deref(),

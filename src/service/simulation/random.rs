@@ -370,11 +370,13 @@ impl Report {
     }
 
     /// Returns why the result of the fixed seeds is not acceptable. They never change by chance, so nothing is tolerated.
-    fn errors_of_fixed_seeds(&self) -> Vec<String> {
+    fn errors_of_fixed_seeds(&self, size: Size) -> Vec<String> {
         let violations = self.violated.keys().map(|it| format!("{it:?} is violated"));
-        violations
-            .chain(self.exceeded_limits(Excuse::limit_in_fixed_seeds))
-            .collect()
+        let limit = match size {
+            Size::Small => Excuse::limit_in_fixed_seeds,
+            Size::Large => Excuse::limit_in_fixed_large_seeds,
+        };
+        violations.chain(self.exceeded_limits(limit)).collect()
     }
 
     /// Returns why the result of new seeds is not acceptable.
@@ -459,13 +461,24 @@ fn assert_none(errors: &[String]) {
 
 #[test]
 fn guarantees_hold_in_few_random_schedules() {
-    assert_none(&run_schedules(Size::Small, 0..16).errors_of_fixed_seeds());
+    assert_none(&run_schedules(Size::Small, 0..16).errors_of_fixed_seeds(Size::Small));
 }
 
 #[test]
 #[ignore = "needs a minute of CPU time: run make test-exhaustive"]
 fn guarantees_hold_in_random_schedules() {
-    assert_none(&run_schedules(Size::Small, 0..250).errors_of_fixed_seeds());
+    assert_none(&run_schedules(Size::Small, 0..250).errors_of_fixed_seeds(Size::Small));
+}
+
+#[test]
+fn guarantees_hold_in_few_large_groups() {
+    assert_none(&run_schedules(Size::Large, 0..4).errors_of_fixed_seeds(Size::Large));
+}
+
+#[test]
+#[ignore = "needs a minute of CPU time: run make test-exhaustive"]
+fn guarantees_hold_in_large_groups() {
+    assert_none(&run_schedules(Size::Large, 0..150).errors_of_fixed_seeds(Size::Large));
 }
 
 /// The rates of the excuses are checked only with the default seeds, because other seeds can exceed one by chance.
@@ -514,5 +527,5 @@ fn fixed_seeds_tolerate_no_new_excuse() {
         excused: [(Excuse::LateSecret, vec![17])].into(),
         ..Report::default()
     };
-    assert_eq!(report.errors_of_fixed_seeds().len(), 1);
+    assert_eq!(report.errors_of_fixed_seeds(Size::Small).len(), 1);
 }

@@ -108,7 +108,7 @@ pub fn advance(
 }
 
 /// Returns the rows of the available members whose program has worked with the revision.
-fn working_rows<'a>(
+pub fn working_rows<'a>(
     group: &'a Group,
     census: &'a Census,
     revision: ConfigMapRevisionId,

@@ -106,10 +106,12 @@ impl Member {
     fn has_work(&self, now: Duration) -> bool {
         match self.group() {
             Some(group) => {
-                self.has_new_edit()
-                    || (group.phase() == RolloutPhase::Progressing && self.held_target().is_none())
-                    || group.stage == Stage::Promoted
-                    || !self.wants(group, now).is_empty()
+                let can_advance = if group.stage == Stage::Promoted {
+                    self.ready_since().is_some()
+                } else {
+                    group.phase() == RolloutPhase::Progressing && self.held_target().is_none()
+                };
+                self.has_new_edit() || can_advance || !self.wants(group, now).is_empty()
             }
             // Its group can begin only when a planner has seen the previous members leave.
             None => self.history >= ContainerHistory::Available,

@@ -104,7 +104,7 @@ fn assert_release_is_cheap(world: &mut World, replaced: usize) {
 }
 
 #[test]
-#[ignore = "needs a minute of CPU time: run make test-exhaustive"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn group_of_250_rolls_out_cheaply() {
     let mut world = large(Setup {
         replicas: 250,
@@ -116,7 +116,7 @@ fn group_of_250_rolls_out_cheaply() {
 }
 
 #[test]
-#[ignore = "needs a minute of CPU time: run make test-exhaustive"]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn group_of_250_stops_bad_edit_at_canary() {
     let mut world = large(Setup {
         replicas: 250,
@@ -132,6 +132,7 @@ fn group_of_250_stops_bad_edit_at_canary() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn good_edit_and_release_are_cheap() {
     let mut world = large(THIRTY);
     // The planner writes as often as in a larger group, and cleans up each shard.
@@ -177,6 +178,7 @@ fn offline_start_does_not_list_peers_afterward() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn bad_edit_stops_at_canary_and_fix_completes() {
     let chart = Setup {
         replicas: 12,
@@ -240,6 +242,7 @@ fn dead_nodes_do_not_block_edit() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn churn_does_not_block_edit() {
     let mut world = large(THIRTY);
     world.change(Change::Edit(New));
@@ -273,6 +276,7 @@ fn harm_in_tenth_stops_edit() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn disconnected_tenth_stops_edit() {
     let (mut world, _) = in_trial();
     let silent = world.log.selectors(New).split_off(1);
@@ -379,6 +383,7 @@ fn new_pod_starts_with_stable_revision_during_trial() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn group_changes_size_during_rollout() {
     for (setup, replicas) in [(FOUR, 12), (DOZEN, 4)] {
         for seconds in [1, 8, 16, 24, 32] {
@@ -413,6 +418,7 @@ fn group_changes_size_after_failure() {
 }
 
 #[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn rollout_survives_lost_planner() {
     let losses = [
         Change::Delete,
@@ -552,4 +558,42 @@ fn budget_of_one_completes() {
     world.change(Change::Edit(New));
     world.assert_settles(Complete, New);
     assert_eq!(world.log.fewest_working, Some(11));
+}
+
+#[test]
+fn planner_resigns_while_edit_waits_for_user() {
+    let mut world = large(DOZEN);
+    world.change(Change::Release(NeedsV2, Image::Broken));
+    world.run(60);
+    world.change(Change::Image(Image::V1));
+    world.run(200);
+    assert!(world.is_held());
+    assert_eq!(world.planner(), None);
+
+    world.change(Change::Edit(Typo));
+    world.within(60, |it| it.group().failure().is_some());
+    world.change(Change::Promote);
+    world.run(200);
+    assert_eq!(world.planner(), None);
+}
+
+#[test]
+fn second_restart_needs_new_wave() {
+    let mut world = large(Setup {
+        reload: Reload::Restart,
+        has_binds: true,
+        min_ready_seconds: 30,
+        budget: Count(1),
+        ..DOZEN
+    });
+    world.replace_backends();
+    world.within(30, |it| !it.log.restarts.is_empty());
+    // The member is ready again, and keeps its slot for `minReadySeconds`.
+    world.run(20);
+    assert_eq!(world.working().count(), 12);
+    world.change(Change::CrashLoop((world.log.restarts[0] + 1) % 12));
+    world.run(3);
+    world.replace_backends();
+    world.run(20);
+    assert_eq!(world.log.restarts.len(), 1);
 }

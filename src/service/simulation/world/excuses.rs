@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Guarantee::{
-    self, Budget, Converges, Floor, GetsLeader, KeepsQuorum, NewPodStarts, NoEditDuringUpdate,
-    NoSecretRollback, OneCanary, OneLeader, Recovers, ReplacesHungLeader, RoleLabel, RollsBack,
-    ServesGoodEdit, StableLeader, StableWorks, TrueSuccess, UpToDate,
+    self, Budget, Converges, Floor, GetsLeader, Idle, KeepsQuorum, NewPodStarts,
+    NoEditDuringUpdate, NoSecretRollback, OneCanary, OneLeader, Recovers, ReplacesHungLeader,
+    RoleLabel, RollsBack, ServesGoodEdit, StableLeader, StableWorks, TrueSuccess, UpToDate,
 };
 use super::group::FAILOVER;
 use super::pod::Pod;
@@ -60,9 +60,11 @@ pub enum Excuse {
     StateOverridden,
     /// The API server, the rollout state or the workload is not accessible.
     NoAccess,
+    /// The Pods of a large group cannot read their workload, so no planner can survey the group.
+    NoSurvey,
 }
 
-/// Each excuse, the number of schedules in 1000 that may need it, and the guarantees that it suspends.
+/// Each excuse, the number of small groups' schedules in 1000 that may need it, and the guarantees that it suspends.
 const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (
         Excuse::StalledUpdate,
@@ -145,6 +147,18 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             TrueSuccess,
         ],
     ),
+    (
+        Excuse::NoSurvey,
+        0,
+        &[
+            Recovers,
+            RollsBack,
+            ServesGoodEdit,
+            UpToDate,
+            Converges,
+            Idle,
+        ],
+    ),
 ];
 
 impl Excuse {
@@ -160,6 +174,20 @@ impl Excuse {
             | Excuse::LostCanary
             | Excuse::OverdueRestart
             | Excuse::RecentFault
+            | Excuse::UndoneRelease => 1,
+            _ => 0,
+        }
+    }
+
+    /// Returns how many of the 150 fixed seeds of large groups need the excuse.
+    pub fn limit_in_fixed_large_seeds(self) -> usize {
+        match self {
+            Excuse::StaleView | Excuse::OverdueRestart | Excuse::StateOverridden => 2,
+            Excuse::JustReady
+            | Excuse::LostCanary
+            | Excuse::OverdueSecret
+            | Excuse::MountedSecret
+            | Excuse::UnconfirmedReload
             | Excuse::UndoneRelease => 1,
             _ => 0,
         }
@@ -307,6 +335,7 @@ impl World {
             }
             Excuse::StateOverridden => self.is_overridden(guarantee),
             Excuse::NoAccess => self.lacks_access(guarantee, pod),
+            Excuse::NoSurvey => !self.spec.is_readable && self.state.is_large(),
         }
     }
 
