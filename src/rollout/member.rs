@@ -58,6 +58,10 @@ const LONG_DRAIN: Duration = Duration::from_secs(10);
 
 /// The rollout state machine of one member. The [crate documentation](crate) describes how to use it.
 #[derive(Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Member {
     config: MemberConfig,
     local: Local,
@@ -180,7 +184,8 @@ impl Member {
             }
             self.track_conditions(now);
         }
-        if self.disruption.time_out(&self.facts(), now) {
+        let may_time_out = !self.is_large() || is_due(self.outage_ends_wait_at(), now);
+        if may_time_out && self.disruption.time_out(&self.facts(), now) {
             events.push(Event::SlotTimeout);
         }
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();

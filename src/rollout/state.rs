@@ -343,8 +343,11 @@ impl RolloutState {
     pub fn from_annotations(all: &BTreeMap<String, String>) -> Result<RolloutState, StateError> {
         let mut state = RolloutState::parse(all.get(STATE_ANNOTATION).map(String::as_str))?;
         if let Some(text) = all.get(WAVES_ANNOTATION) {
-            state.waves = match (serde_json::from_str(text), &state.group) {
-                (Ok(waves), Some(_)) => WavesAnnotation::Valid(waves),
+            state.waves = match (serde_json::from_str::<Box<Waves>>(text), &state.group) {
+                // Kubernetes limits the number of replicas to this type, and the rules multiply it.
+                (Ok(waves), Some(_)) if i32::try_from(waves.overview.workload.replicas).is_ok() => {
+                    WavesAnnotation::Valid(waves)
+                }
                 _ => WavesAnnotation::Unusable,
             };
         }
@@ -401,10 +404,11 @@ impl RolloutState {
     /// Returns the state after a writer other than the planner has changed the stage. That closes the wave of a large
     /// group, and calls for a planner.
     pub(crate) fn with_stage_of(&self, group: Group) -> RolloutState {
-        let Some((_, waves)) = self.large() else {
+        let Some((previous, waves)) = self.large() else {
             return RolloutState::new(Some(group));
         };
         let mut waves = waves.clone();
+        waves.follow_stage(previous, &group);
         waves.summon();
         waves.overview.phase = group.phase();
         RolloutState::with_waves(group, waves)
@@ -679,6 +683,11 @@ impl Group {
             Stage::Proven | Stage::Unconfirmed | Stage::Promoted
         );
         revision == self.stable || (revision == self.target && has_passed)
+    }
+
+    /// Returns whether the target has yet to pass its canary.
+    pub(crate) fn is_in_trial(&self) -> bool {
+        matches!(self.stage, Stage::Canary | Stage::Repairing)
     }
 
     /// Returns whether a member can still fail `revision`.

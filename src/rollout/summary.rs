@@ -206,7 +206,7 @@ impl Wait {
             ),
             Wait::Trial(_) => Some(
                 "check whether the edit has disconnected these Pods from the API server; revert it, or delete the Pods \
-                 if their nodes have failed",
+                 with --force if their nodes have failed",
             ),
             Wait::Secret(_) => Some("fix that change, or run kubesup rollout promote"),
             Wait::Update(update, _) if *update != Update::Progressing => None,
@@ -440,7 +440,7 @@ impl Summary {
             }
         }
         unverified.sort();
-        let is_trial = matches!(group.stage, Stage::Canary | Stage::Repairing) && has_verified;
+        let is_trial = group.is_in_trial() && has_verified;
         let broken = members
             .iter()
             .filter(|it| it.row.is_some_and(|row| row.outcome == Outcome::Broken));

@@ -39,6 +39,9 @@ pub struct Entry {
     pub report: Option<Arc<Report>>,
     /// How long the presence and the report have been unchanged.
     pub age: Duration,
+    /// How long the report has been missing, if the member may have written one. A Pod that appears after the term's
+    /// first survey has had no wave, so the lack of its report hides nothing.
+    pub missing_for: Option<Duration>,
     /// The number of waves that the member has ignored in that time.
     ignored_waves: u32,
     /// The age at which it may get another wave.
@@ -64,7 +67,7 @@ impl Entry {
 
     /// Returns whether the member has probably written a report that is missing.
     pub fn is_awaited(&self) -> bool {
-        self.report.is_none() && self.is_available() && !self.is_overdue()
+        self.is_available() && self.missing_for.is_some_and(|it| it < MISSING_TIMEOUT)
     }
 
     /// Returns whether the member may be using a slot.
@@ -143,11 +146,20 @@ impl Census {
         }
         let elapsed = now.saturating_sub(self.taken_at);
         let mut previous = std::mem::take(&mut self.entries);
+        let is_first = previous.is_empty();
         for (id, presence) in pods {
             let report = reports.get(&id).cloned();
-            let entry = match previous.remove(&id) {
+            let old = previous.remove(&id);
+            let missing_for = match (&report, &old) {
+                (Some(_), _) => None,
+                (None, None) => is_first.then_some(Duration::ZERO),
+                (None, Some(old)) if old.report.is_some() => Some(Duration::ZERO),
+                (None, Some(old)) => old.missing_for.map(|it| it.saturating_add(elapsed)),
+            };
+            let entry = match old {
                 Some(entry) if entry.presence == presence && entry.report == report => Entry {
                     age: entry.age.saturating_add(elapsed),
+                    missing_for,
                     ..entry
                 },
                 _ => Entry {
@@ -155,6 +167,7 @@ impl Census {
                     presence,
                     report,
                     age: Duration::ZERO,
+                    missing_for,
                     ignored_waves: 0,
                     offer_age: Duration::ZERO,
                 },

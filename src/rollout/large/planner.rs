@@ -28,8 +28,8 @@ use crate::client::StateWrite;
 use crate::member::RELEASE_DELAY;
 use crate::summary::annotated_phase;
 use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, Group, Outcome, PodId, Request, RolloutPhase,
-    RolloutSettings, RolloutState, Row, Stage, Update, Workload,
+    CheckResult, ConfigMapRevision, ConfigMapRevisionId, Group, Load, Outcome, PodId, Request,
+    RolloutPhase, RolloutSettings, RolloutState, Row, SecretsId, Stage, Update, Workload,
 };
 
 /// The shortest and the longest time between two surveys. The time grows while the group makes no progress.
@@ -68,6 +68,8 @@ pub struct Host<'a> {
     pub latest: Option<ConfigMapRevisionId>,
     /// The same revision, if a consistent read has confirmed it after the state was observed.
     pub fresh_latest: Option<ConfigMapRevisionId>,
+    /// The member's latest Secrets.
+    pub secrets: SecretsId,
     /// When the latest revision last changed.
     pub edited_at: Duration,
     /// When the member observed the last renewal of its lease.
@@ -112,7 +114,7 @@ struct Activity {
     mark: Mark,
     busy: usize,
     waiting: usize,
-    verified: usize,
+    verified: Option<usize>,
 }
 
 /// The state of one term of a planner.
@@ -204,9 +206,7 @@ impl Planner {
 
         let mut next = waves.clone();
         next.overview = overview(&group, &situation);
-        if group.target != stored.target {
-            next.round = next.round.wrapping_add(1);
-        }
+        next.follow_stage(stored, &group);
         let next = if let Some(small) = end_large_group(&group, &situation, state, host) {
             Some(small)
         } else {
@@ -245,7 +245,9 @@ impl Planner {
             mark,
             busy: (self.census).count(|entry| entry.is_busy() && entry.report.is_some()),
             waiting: self.census.count(is_waiting),
-            verified: Trial::new(group, &self.census).verified,
+            verified: group
+                .is_in_trial()
+                .then(|| Trial::new(group, &self.census).verified),
         };
         self.activity.take_if(|(previous, _)| *previous != activity);
         self.activity.get_or_insert((activity, now));
@@ -302,7 +304,8 @@ impl Planner {
 
     /// Asks the members to verify their reports if one is missing. The Pods of a release may not write any.
     fn audit(&mut self, waves: &mut Waves, situation: &Situation<'_>) {
-        let is_missing = |entry: &Entry| entry.is_awaited() && entry.age >= AUDIT_DELAY;
+        let is_missing =
+            |entry: &Entry| entry.is_awaited() && entry.missing_for >= Some(AUDIT_DELAY);
         let is_due = (self.audited_at).is_none_or(|at| at + AUDIT_INTERVAL <= situation.now);
         if is_due && !situation.is_updating() && situation.census.any(is_missing) {
             waves.audit = waves.audit.wrapping_add(1);
@@ -321,10 +324,17 @@ impl Planner {
     ) {
         let (census, now) = (situation.census, situation.now);
         let is_stalled = now >= self.active_at(host) + STALL_TIME;
-        let has_work = self.has_work(group, waves, situation, host)
-            // Some member is about to finish a change that needs no wave.
-            || (waves.overview.phase == RolloutPhase::Progressing && !is_stalled);
-        if has_work || self.worked_at.is_none() {
+        // The phase is about to change if an available member is finishing a change that needs no wave.
+        let is_finishing = group.rows.iter().any(|(id, row)| {
+            let is_pending = row.outcome == Outcome::Pending
+                || row.load == Load::Pending
+                || row.check == CheckResult::Pending;
+            is_pending && census.is_available(*id)
+        });
+        let has_work =
+            self.has_work(group, waves, situation, host) || (is_finishing && !is_stalled);
+        let expiries = expire_reports(group, census, survey, host);
+        if has_work || !expiries.is_empty() || self.worked_at.is_none() {
             self.worked_at = Some(now);
         }
         let is_idle = self.worked_at.is_some_and(|at| at + LINGER <= now);
@@ -339,6 +349,7 @@ impl Planner {
                 .filter_map(|it| it.cleanup(has_departed));
             self.cleanup = patches.collect();
         }
+        self.cleanup.extend(expiries);
         if is_idle {
             waves.planner = PlannerRole::Vacant;
         } else if let PlannerRole::Held { lease, .. } = &mut waves.planner {
@@ -383,6 +394,44 @@ impl Planner {
             || situation.census.any(is_unsettled)
             || scheduler.has_demand()
     }
+}
+
+/// Returns the patches that remove what the reports of dead members still claim. Otherwise, every later planner would
+/// wait for them again. A member that turns out to be alive overwrites the change with its next report.
+fn expire_reports(
+    group: &Group,
+    census: &Census,
+    survey: &Survey,
+    host: &Host<'_>,
+) -> Vec<ShardPatch> {
+    let unavailable = census
+        .entries()
+        .filter(|it| it.presence == Presence::Unavailable);
+    let patches = unavailable.filter_map(|entry| {
+        let mut report = Report::clone(entry.report.as_ref()?);
+        // A changed report would restart the wait for a canary.
+        if entry.is_overdue() && report.is_busy() && !group.is_in_trial() {
+            (report.row.slot, report.row.drain) = (None, None);
+        }
+        // A running member would have reported the Secrets that have replaced the harmful ones.
+        let is_outdated =
+            entry.is_overdue() && !host.is_foreign && report.row.secrets != host.secrets;
+        if is_outdated || group.stage == Stage::Promoted {
+            report.has_untested_secrets = false;
+            if report.row.outcome == Outcome::Broken {
+                report.row.outcome = Outcome::Pending;
+            }
+        }
+        if entry.report.as_deref() == Some(&report) {
+            return None;
+        }
+        let stored = survey
+            .shards
+            .iter()
+            .find_map(|it| it.entries().get(&entry.id))?;
+        Some(ShardPatch::of_member(entry.id, Some(&stored.value), Some(&report)).0)
+    });
+    patches.collect()
 }
 
 fn is_listed(census: &Census, id: PodId) -> bool {

@@ -22,7 +22,7 @@ pub struct Waves {
     pub(crate) number: u64,
     /// How often a member has become the planner.
     pub(crate) term: u64,
-    /// How often the target has changed.
+    /// How often the test of a target has begun.
     #[serde(default)]
     pub(crate) round: u64,
     /// Increases when a report is missing. Each member then reads its own report, and repairs it if necessary.
@@ -246,6 +246,14 @@ impl Waves {
     pub(crate) fn close(&mut self) {
         self.number = self.number.saturating_add(1);
         self.wave = None;
+    }
+
+    /// Begins a round if the target changes, or gets another canary.
+    pub(crate) fn follow_stage(&mut self, before: &Group, after: &Group) {
+        if after.target != before.target || (after.stage == Stage::Canary && !before.is_in_trial())
+        {
+            self.round = self.round.wrapping_add(1);
+        }
     }
 
     /// Makes a member the planner.

@@ -18,11 +18,13 @@ use std::time::Duration;
 use self::requests::Pacer;
 use self::role::Concern;
 use super::Member;
+use super::slot::facts::StateAccess;
+use super::timer::track;
 use crate::client::{StateWrite, Watch};
 use crate::large::{Planner, PlannerRole, Reporter};
 use crate::{
-    Cause, Group, MemberConfig, Owner, Peer, PodId, RolloutError, RolloutState, Stage, Update,
-    Watches, Waves, Workload, WorkloadRef,
+    Cause, ErrorKind, Group, MemberConfig, Owner, Peer, PodId, RolloutError, RolloutState, Stage,
+    Update, Watches, Waves, Workload, WorkloadRef,
 };
 
 /// The state that a member needs in a large group, or in a group that is about to become large.
@@ -45,6 +47,8 @@ pub struct Large {
     concerns: Vec<(Concern, u64)>,
     /// When the member last held a slot for a change to its Secrets.
     loaded_secrets_at: Option<Duration>,
+    /// Since when the large group has been unable to provide a slot.
+    unusable_since: Option<Duration>,
 }
 
 /// One term as the planner.
@@ -86,6 +90,7 @@ impl Large {
             awaits_planner_response: false,
             concerns: Vec::new(),
             loaded_secrets_at: None,
+            unusable_since: None,
         }
     }
 
@@ -193,6 +198,23 @@ impl Member {
         }
         self.follow_workload();
         self.follow_role(now);
+        let is_unusable = self.is_large() && self.facts().access != StateAccess::Usable;
+        track(&mut self.large.unusable_since, is_unusable, now);
+    }
+
+    /// Returns the earliest time at which a restart or a Secret may proceed, because a large group cannot provide a slot.
+    ///
+    /// Thousands of members can have been waiting for a wave for a long time, and a short outage must not release them.
+    pub(super) fn outage_ends_wait_at(&self) -> Option<Duration> {
+        let settings = self.config.settings;
+        let delay = settings
+            .stability_window
+            .saturating_mul(self.rank_without_peers());
+        Some(
+            (self.large.unusable_since?)
+                .saturating_add(settings.timeout)
+                .saturating_add(delay),
+        )
     }
 
     fn view(&self) -> Option<Group> {
@@ -222,7 +244,7 @@ impl Member {
         Some(group)
     }
 
-    /// Returns this Pod, and a peer for each example and for the canary.
+    /// Returns this Pod, and a peer for each example and for each Pod that the state names.
     fn example_peers(&self) -> Vec<Peer> {
         let me = self.config.id;
         let mut peers = vec![Peer {
@@ -235,6 +257,13 @@ impl Member {
             peers.extend(others.map(|id| peer(*id, true)));
             let canary = group.canary.filter(|it| it.pod != me);
             peers.extend(canary.map(|it| peer(it.pod, !it.was_down)));
+            // Only the Pod on which the target has failed decides whether a Secret may have fixed the cause.
+            if let Some(failure) = group.failure().filter(|it| it.pod != self.config.name) {
+                peers.push(Peer {
+                    name: failure.pod.clone(),
+                    ..peer(PodId::of("#failed"), false)
+                });
+            }
         }
         peers
     }
@@ -261,6 +290,12 @@ impl Member {
                 if is_needed || self.contradicts_overview(&own) =>
             {
                 Some(own)
+            }
+            // The member has yet to learn its Pod's template, and the watch retries by itself.
+            WorkloadWatch::Running(Owner::Unreadable(error))
+                if error.kind != ErrorKind::Rejected =>
+            {
+                None
             }
             WorkloadWatch::Running(owner) => {
                 self.large.workload = WorkloadWatch::Stopped {
@@ -322,7 +357,7 @@ impl Member {
     }
 
     fn is_report_forbidden(&self) -> bool {
-        (self.large.error.as_ref()).is_some_and(|it| it.kind == crate::ErrorKind::Rejected)
+        (self.large.error.as_ref()).is_some_and(|it| it.kind == ErrorKind::Rejected)
     }
 
     /// Takes over the row that the previous container has left in a large group.

@@ -142,7 +142,7 @@ fn follow_template(group: &mut Group, situation: &Situation<'_>, host: &Host<'_>
 /// Ends the trial, or keeps the record of its canary true.
 fn follow_trial(group: &mut Group, situation: &Situation<'_>) {
     let census = situation.census;
-    let is_trial = matches!(group.stage, Stage::Canary | Stage::Repairing);
+    let is_trial = group.is_in_trial();
     let canary = group.canary.and_then(|it| census.get(it.pod));
     let verified = (canary.into_iter().chain(census.entries())).find(|it| it.is_verified(group));
     if is_trial && let Some(verified) = verified {

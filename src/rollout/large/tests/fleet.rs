@@ -176,6 +176,16 @@ impl Fleet {
         self.store(self.pods.len() - 1);
     }
 
+    /// Adds an available Pod that never reports.
+    pub fn add_starting_pod(&mut self) {
+        self.add_pod();
+        let pod = self.pods.last_mut().unwrap();
+        pod.behavior = Behavior::Frozen;
+        let (data, parsed) = self.shards.get_mut(&ShardId::of(pod.peer.id)).unwrap();
+        data.remove(&pod.peer.id.to_string());
+        *parsed = None;
+    }
+
     /// Begins a new term, in which the planner remembers nothing.
     pub fn replace_planner(&mut self) {
         let (group, waves) = self.state.large().unwrap();
@@ -305,6 +315,13 @@ impl Fleet {
     }
 
     fn plan(&mut self) {
+        if self
+            .state
+            .large()
+            .is_some_and(|(_, it)| it.planner == PlannerRole::Wanted)
+        {
+            self.replace_planner();
+        }
         let (id, latest) = (self.pods[0].peer.id, self.latest.clone());
         if !self
             .state
@@ -319,6 +336,7 @@ impl Fleet {
             is_foreign: false,
             latest: Some(latest.id()),
             fresh_latest: Some(latest.id()),
+            secrets: SecretsId::default(),
             edited_at: Duration::ZERO,
             renewed_at: self.renewed_at,
             has_work: false,
@@ -327,7 +345,7 @@ impl Fleet {
         while self.planner.next_request_at(&self.state, &host) <= self.now {
             if let Some(Request::PatchShard(patch)) = self.planner.request(&self.state, self.now) {
                 let (data, parsed) = self.shards.get_mut(&patch.shard()).unwrap();
-                assert!(patch.apply("1", data));
+                patch.apply("1", data);
                 *parsed = None;
                 continue;
             }

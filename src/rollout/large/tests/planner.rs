@@ -3,7 +3,8 @@
 use super::fleet::{Behavior, Fleet, revision};
 use crate::large::{Access, Permit};
 use crate::{
-    Cause, Failure, MaxUnavailable, Outcome, PodId, Stage, TemplateId, Update, Verdict, Wait,
+    Cause, Failure, MaxUnavailable, Outcome, PodId, SecretsId, Slot, Stage, TemplateId, Update,
+    Verdict, Wait,
 };
 
 const SIZE: usize = 5000;
@@ -216,6 +217,77 @@ fn nodes_that_died_earlier_delay_no_edit() {
         fleet.edit(name);
         fleet.run_until(180, |it| it.is_stable(name));
     }
+}
+
+#[test]
+fn nodes_that_died_with_failed_edit_do_not_stop_retry() {
+    let mut fleet = edited(SMALLER);
+    fleet.run_until(120, |it| it.count_with("B") > SMALLER / 2);
+    fleet.change_every(20, super::fleet::Pod::die);
+    fail(&mut fleet);
+    fleet.run(60);
+    fleet.state = fleet.state.retry().unwrap();
+    fleet.run_until(800, |it| it.is_stable("B"));
+}
+
+#[test]
+fn starting_pods_delay_no_edit() {
+    let mut fleet = edited(SMALLER);
+    // Without a readiness probe, a Pod is available before it is healthy, and so before it reports.
+    for second in 0..170 {
+        if second % 10 == 0 {
+            fleet.add_starting_pod();
+        }
+        fleet.tick();
+    }
+    assert!(fleet.is_stable("B"));
+    assert!(fleet.waves().audit <= 2);
+}
+
+#[test]
+fn slot_of_dead_member_expires_once() {
+    let mut fleet = Fleet::new(SMALLER);
+    fleet.set_budget(MaxUnavailable::Count(1));
+    fleet.pods[7].die();
+    fleet.pods[7].report.row.slot = Some(Slot::Reload);
+    fleet.store(7);
+    fleet.run_until(400, Fleet::has_resigned);
+    fleet.replace_planner();
+    fleet.edit("B");
+    fleet.run_until(10, |it| it.count_with("B") == 1);
+}
+
+#[test]
+fn promote_forgets_broken_member_on_dead_node() {
+    let mut fleet = Fleet::new(SMALLER);
+    fleet.pods[7].die();
+    fleet.pods[7].report.row.outcome = Outcome::Broken;
+    fleet.store(7);
+    fleet.run(600);
+    assert!(fleet.waves().overview.is_harmed);
+    fleet.state = fleet.state.promote().unwrap();
+    fleet.run_until(120, Fleet::has_resigned);
+    assert!(!fleet.waves().overview.is_harmed);
+}
+
+#[test]
+fn broken_member_on_dead_node_does_not_hold_next_secret() {
+    let mut fleet = Fleet::new(SMALLER);
+    fleet.pods[7].die();
+    fleet.pods[7].report.row.outcome = Outcome::Broken;
+    fleet.pods[7].report.row.secrets = SecretsId::of(&[], [("previous", &[].into())]);
+    fleet.store(7);
+    fleet.run(300);
+    assert!(fleet.waves().overview.is_harmed);
+    fleet.run_until(60, |it| !it.waves().overview.is_harmed);
+}
+
+#[test]
+fn planner_resigns_promptly_although_dead_member_is_behind() {
+    let mut fleet = edited(SMALLER);
+    fleet.pods[7].die();
+    fleet.run_until(180, |it| it.is_stable("B"));
+    fleet.run_until(10, Fleet::has_resigned);
 }
 
 #[test]

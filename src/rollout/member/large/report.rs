@@ -160,12 +160,13 @@ impl Member {
                 row = unchanged;
             }
         }
-        let is_verified = if matches!(group.stage, Stage::Canary | Stage::Repairing) {
-            (row.revision, self.attempted()) == (group.target, Some(group.target))
+        let is_verified = if group.is_in_trial() && row.revision == group.target {
+            self.attempted() == Some(group.target)
                 && self.has_passed_window(now)
                 && !self.is_workload_updating()
         } else {
-            false
+            // The end of the trial is not worth a write either.
+            old.is_some_and(|old| old.is_verified && old.row == row)
         };
         let warnings = if self.written() == Some(row.revision) {
             self.local.warnings.iter().map(|it| shorten(it)).collect()
@@ -179,7 +180,7 @@ impl Member {
             }
             _ => waves.round,
         };
-        let mut report = Report {
+        Some(Report {
             round,
             is_verified,
             has_untested_secrets: self.has_untested_secrets(row, now),
@@ -188,12 +189,7 @@ impl Member {
             warnings,
             secret_names: self.local.secret_names.to_vec(),
             ..Report::new(waves.era, row)
-        };
-        // Nor is the end of the trial worth a write.
-        let is_trial =
-            matches!(group.stage, Stage::Canary | Stage::Repairing) && row.revision == group.target;
-        report.is_verified |= !is_trial && old.is_some_and(|old| old.is_verified && old.row == row);
-        Some(report)
+        })
     }
 
     /// See [`Report::has_untested_secrets`].

@@ -95,6 +95,7 @@ impl Member {
             is_foreign: self.group().is_none(),
             latest,
             fresh_latest: latest.filter(|it| self.client.fresh_revision() == Some(*it)),
+            secrets: self.local.secrets_id,
             edited_at: self.since.latest,
             renewed_at: self.large.role.map_or(now, |(_, since)| since),
             has_work: self.has_work(now),

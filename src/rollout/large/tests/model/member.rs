@@ -207,6 +207,7 @@ impl SimMember {
             is_foreign: false,
             latest: Some(*EDIT),
             fresh_latest: None,
+            secrets: crate::SecretsId::default(),
             edited_at: Duration::ZERO,
             renewed_at: now,
             has_work: self.turn().is_some(),
