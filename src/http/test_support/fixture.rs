@@ -21,6 +21,7 @@ pub struct Fixture {
     bound: Vec<Value>,
     applied: Vec<Document>,
     status: Status,
+    peer_mode: kubesup_state::PeerMode,
 }
 
 /// Returns a running, healthy `demo.default` service with one Pod.
@@ -30,6 +31,7 @@ pub fn demo() -> Fixture {
         endpoints: Vec::new(),
         bound: Vec::new(),
         applied: Vec::new(),
+        peer_mode: kubesup_state::PeerMode::Listed,
         status: Status {
             phase: Phase::Running,
             pid: Some(42),
@@ -50,6 +52,12 @@ impl Fixture {
     pub fn status(mut self, change: impl FnOnce(&mut Status)) -> Fixture {
         change(&mut self.status);
         self
+    }
+
+    /// Makes the Pod a member of a large group.
+    pub fn in_large_group(mut self) -> Fixture {
+        self.peer_mode = kubesup_state::PeerMode::Omitted;
+        self.with(Key::Rollout, "canary")
     }
 
     /// Adds a member.
@@ -107,6 +115,7 @@ impl Fixture {
             "ports": [{"name": "http", "port": 8080}],
         });
         let mut store = Store::new(identity, layers);
+        store.set_peer_mode(self.peer_mode);
         let pod = serde_json::from_value(pod).expect("a Pod");
         store.apply(WatchKey::Pod.update(TypedDelta::Pods(Delta::Reset(vec![pod]))));
         store.apply(

@@ -408,6 +408,19 @@ async fn census_lists_all_members_with_all_keys() {
 }
 
 #[tokio::test]
+async fn large_group_reports_that_it_omits_peers() {
+    let fixture = demo().member("demo-1", "10.0.0.2", json!({}));
+    let router = TestRouter::new(fixture.in_large_group().snapshot());
+    let census = router.get("/census").await.json();
+    let group = &census["census_groups"]["demo.default"];
+    assert_eq!(group["omits_peers"], true);
+    assert_eq!(keys(&group["population"]), ["11111111222233334444555555555555"]);
+    let body = router.get("/v1/members").await.json();
+    assert_eq!(body["omits_peers"], true);
+    assert_eq!(body["members"].as_array().map(Vec::len), Some(1));
+}
+
+#[tokio::test]
 async fn census_config_includes_only_configmaps_and_secrets() {
     let document = |object: &str, sensitivity, data: &[(&str, &str)]| kubesup_state::Document {
         object: object.to_owned(),
