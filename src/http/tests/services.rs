@@ -414,7 +414,10 @@ async fn large_group_reports_that_it_omits_peers() {
     let census = router.get("/census").await.json();
     let group = &census["census_groups"]["demo.default"];
     assert_eq!(group["omits_peers"], true);
-    assert_eq!(keys(&group["population"]), ["11111111222233334444555555555555"]);
+    assert_eq!(
+        keys(&group["population"]),
+        ["11111111222233334444555555555555"]
+    );
     let body = router.get("/v1/members").await.json();
     assert_eq!(body["omits_peers"], true);
     assert_eq!(body["members"].as_array().map(Vec::len), Some(1));

@@ -68,6 +68,7 @@ fn metadata(exports: &[&str]) -> PackageMetadata {
 
 fn empty() -> ClusterState {
     ClusterState {
+        omits_peers: false,
         watched: std::sync::Arc::default(),
         pod: LocalPod::default(),
         members: Arc::default(),

@@ -52,6 +52,7 @@ fn context() -> Value {
 pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>) -> Value {
     let members = [member("0", true), member("1", false), member("2", false)];
     let state = ClusterState {
+        omits_peers: false,
         watched: std::sync::Arc::default(),
         pod: LocalPod {
             name: "db-1".to_owned(),
