@@ -165,7 +165,7 @@ async fn poll(
     let (mut interval, mut too_large_since) = (POLL_INTERVAL, None);
     loop {
         let is_early = Instant::now() < earliest;
-        let result = group.report().await;
+        let result = Box::pin(group.report()).await;
         if let Ok(report) = &result {
             interval = report.poll_interval();
         }
