@@ -28,7 +28,6 @@ use std::time::Duration;
 
 use kubesup_lifecycle::suitability::SuitabilityHook;
 use kubesup_lifecycle::{Drained, Event, Lifecycle};
-use kubesup_state::PeerMode;
 
 use crate::blocker_log::{BlockerLog, RejectionLog};
 use crate::configuration::{self, Configuration, RestartTurn};
@@ -88,12 +87,8 @@ impl Service {
             Configuration::new(params.settings, params.base, params.variables, params.http);
         let mut leadership = Leadership::new();
         leadership.set_input_source(InputSource::Cached);
-        let mut store = params.store;
-        if matches!(params.election_mode, ElectionMode::Group { .. }) {
-            store.set_peer_mode(PeerMode::Deferred);
-        }
         Service {
-            observer: Observer::new(store),
+            observer: Observer::new(params.store),
             lifecycle: Lifecycle::new(policy(configuration.settings(), None, None)),
             configuration,
             leadership,

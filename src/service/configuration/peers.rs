@@ -4,6 +4,7 @@ use kubesup_render::error::{ConfigErrorKind, ConfigErrors};
 use kubesup_rollout::MAX_MEMBERS;
 
 use super::Configuration;
+use super::revisions::Candidate;
 use super::updater::DiskUpdate;
 use crate::error::UpdateError;
 
@@ -26,7 +27,7 @@ impl Configuration {
         let is_edit = update
             .candidate
             .as_ref()
-            .is_some_and(|it| it.has_config_maps())
+            .is_some_and(Candidate::has_config_maps)
             && self.revisions.stable() != Some(revision);
         let begins = self.updater.written().is_some_and(|it| !it.reads_peers);
         if is_edit && begins && self.revisions.forbids_peers() {

@@ -53,6 +53,7 @@ pub(crate) type Binds = BTreeMap<String, BoundGroup>;
 
 /// One attempt to bring a revision and a cluster state to the disk.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(crate) struct DiskUpdate {
     pub(crate) purpose: Purpose,
     /// The changes that the update validates. `None` if the revision is already accepted.

@@ -58,7 +58,9 @@ impl Shards {
     /// Replaces every value of the shard.
     pub(super) fn damage(&mut self, id: ShardId) {
         if let Some((_, mut data, _)) = self.objects.remove(&id) {
-            data.values_mut().for_each(|it| *it = "damaged".into());
+            for value in data.values_mut() {
+                *value = "damaged".into();
+            }
             self.store(id, data);
         }
     }
