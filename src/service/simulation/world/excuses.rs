@@ -335,7 +335,10 @@ impl World {
             }
             Excuse::StateOverridden => self.is_overridden(guarantee),
             Excuse::NoAccess => self.lacks_access(guarantee, pod),
-            Excuse::NoSurvey => !self.spec.is_readable && self.state.is_large(),
+            Excuse::NoSurvey => {
+                let must_be_large = setup.limit().is_exceeded_by(self.spec.replicas);
+                !self.spec.is_readable && (must_be_large || self.state.is_large())
+            }
         }
     }
 
