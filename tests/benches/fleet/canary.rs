@@ -28,9 +28,9 @@ const MAX_EDIT_SECONDS: f64 = 90.0;
 const MAX_WRITES: f64 = 3.0;
 /// The traffic of one member in a good edit, as a multiple of that in the smallest group.
 const MAX_TRAFFIC_GROWTH: f64 = 1.5;
-/// The number of Pods that may read EndpointSlices in a release. The release also replaces each planner, at worst once
-/// in each of its steps, and both the old and the new Pod of a step can have the role.
-const MAX_PLANNERS: f64 = 20.0;
+/// The number of Pods that may read EndpointSlices in a release. Only the planner reads them, but each of the ten steps
+/// of the release can replace it.
+const MAX_PLANNERS: f64 = 10.0;
 
 /// The cost of one operation, from its start until the group is idle again.
 struct Cost {
