@@ -278,7 +278,7 @@ impl fmt::Display for Wait {
             Wait::Reports(pods) => write!(f, "{} to report", list(pods)),
             Wait::Trial(pods) => write!(
                 f,
-                "the first tenth of the Pods to pass the stability window, which {} have not",
+                "{} to pass the stability window, as part of the first tenth of the Pods",
                 list(pods)
             ),
             Wait::Waves(Progress { desired, updated, .. }) => write!(
@@ -337,7 +337,7 @@ pub enum Problem {
     Settings(RolloutSettings, RolloutSettings),
     /// The group has this many desired Pods, and cannot become large.
     #[error(
-        "cannot roll out edits to {0} members: above {MAX_MEMBERS}, the Pods need the Role that kubesup rbac prints for that size, and cannot use a leader, min-members or a template that lists their peers; run kubesup check to see what to change, or set rollout to parallel"
+        "cannot roll out edits to {0} members: above {MAX_MEMBERS}, the Pods need the Role from kubesup rbac --large-group, and cannot use a leader, min-members or a template that lists their peers; run kubesup check to see which applies, and restart the Pods after you have fixed a template"
     )]
     TooManyMembers(usize),
 }
@@ -421,7 +421,11 @@ impl Summary {
             updated: members.iter().filter(has_target).count(),
         });
         let needs_peers = |it: &MemberSummary| reports.get(&it.id).is_some_and(|it| it.needs_peers);
-        if state.limit.is_exceeded_by(desired) && members.iter().any(needs_peers) {
+        let is_forbidden = state
+            .large()
+            .is_some_and(|(_, it)| it.overview.is_forbidden);
+        if state.limit.is_exceeded_by(desired) && (is_forbidden || members.iter().any(needs_peers))
+        {
             summary.problems.push(Problem::TooManyMembers(desired));
         }
 
@@ -445,12 +449,22 @@ impl Summary {
             .iter()
             .filter(|it| it.row.is_some_and(|row| row.outcome == Outcome::Broken));
         let broken: Vec<_> = broken.map(|it| it.name.clone()).collect();
+        // Some nodes are always down, and they must not hide a rollout that is making progress.
+        let behind = members
+            .iter()
+            .filter(|it| it.available && it.row.is_some() && !has_target(it));
+        let behind: Vec<_> = behind.map(|it| it.name.clone()).collect();
         summary.waiting = match summary.waiting.take() {
             wait @ Some(Wait::Update(..) | Wait::Undone | Wait::Drain(..) | Wait::Rollback(_)) => {
                 wait
             }
             Some(_) if !broken.is_empty() => Some(Wait::Secret(broken)),
             Some(_) if is_trial && !unverified.is_empty() => Some(Wait::Trial(unverified)),
+            Some(Wait::Unavailable(_) | Wait::Replicas { .. })
+                if !behind.is_empty() && !group.is_in_trial() =>
+            {
+                Some(Wait::Claim(behind))
+            }
             Some(Wait::Newcomers(pods)) => Some(Wait::Reports(pods)),
             wait => wait,
         };

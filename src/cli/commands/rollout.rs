@@ -17,7 +17,7 @@ use std::time::Duration;
 use arguments::{Action, Arguments};
 use audit::AuditSchedule;
 use kubesup_cluster::rollout::ErrorKind;
-use kubesup_rollout::{CommandError, Patch, RolloutPhase, RolloutState, Verdict};
+use kubesup_rollout::{CommandError, Patch, Problem, RolloutPhase, RolloutState, Verdict};
 use kubesup_settings::printable;
 use progress::{POLL_INTERVAL, print_failure, print_new, print_text, quote};
 use report::{Owner, Report};
@@ -192,6 +192,9 @@ async fn poll(
                 if audits.is_due(&report.summary, started.elapsed()) {
                     audit_error = group.request_audit().await.err();
                 }
+                check_size(&report, &mut too_large_since)?;
+                // A group that is about to become large has this problem for a moment, so only that check reports it.
+                (report.summary.problems).retain(|it| !matches!(it, Problem::TooManyMembers(_)));
                 let mut lines = report.lines(step_started.elapsed());
                 if let Some(error) = &audit_error {
                     lines.insert(
@@ -200,7 +203,6 @@ async fn poll(
                     );
                 }
                 print_new(lines, printed)?;
-                check_size(&report, &mut too_large_since)?;
 
                 // The condition can be left from an earlier release, because an edit does not restart the deadline
                 // as a new checksum would.

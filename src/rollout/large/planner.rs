@@ -68,6 +68,8 @@ pub struct Host<'a> {
     pub latest: Option<ConfigMapRevisionId>,
     /// The same revision, if a consistent read has confirmed it after the state was observed.
     pub fresh_latest: Option<ConfigMapRevisionId>,
+    /// Whether the member lacks the permission for its report.
+    pub is_forbidden: bool,
     /// The member's latest Secrets.
     pub secrets: SecretsId,
     /// When the latest revision last changed.
@@ -205,7 +207,7 @@ impl Planner {
         let store = group.store_copy(host.copies.iter().copied());
 
         let mut next = waves.clone();
-        next.overview = overview(&group, &situation);
+        next.overview = overview(&group, &situation, host);
         next.follow_stage(stored, &group);
         let next = if let Some(small) = end_large_group(&group, &situation, state, host) {
             Some(small)
@@ -461,7 +463,7 @@ fn reports_or_rows(
     (reports, leftovers)
 }
 
-fn overview(group: &Group, situation: &Situation<'_>) -> Overview {
+fn overview(group: &Group, situation: &Situation<'_>, host: &Host<'_>) -> Overview {
     let census = situation.census;
     let working = group.rows.iter().filter(|(id, row)| {
         census.is_available(**id) && matches!(row.outcome, Outcome::Applied | Outcome::Signaled)
@@ -475,6 +477,7 @@ fn overview(group: &Group, situation: &Situation<'_>) -> Overview {
         workload: situation.workload.clone(),
         examples: examples.into_iter().take(MAX_EXAMPLES).collect(),
         is_harmed: situation.is_harmed,
+        is_forbidden: host.is_forbidden,
         phase,
         progress: Progress {
             desired: situation.workload.replicas,

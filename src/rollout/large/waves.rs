@@ -122,6 +122,9 @@ pub struct Overview {
     pub examples: Vec<Example>,
     /// Whether a Secret has broken a member.
     pub is_harmed: bool,
+    /// Whether the planner lacks the permission for its survey or its report. The other fields are then out of date.
+    #[serde(default)]
+    pub is_forbidden: bool,
     /// The value of the [phase annotation](crate::PHASE_ANNOTATION).
     pub phase: RolloutPhase,
     pub progress: Progress,
@@ -227,6 +230,7 @@ impl Waves {
                 // The rows of the small group stay in the state until their members have reported.
                 examples: Vec::new(),
                 is_harmed: false,
+                is_forbidden: false,
                 phase: group.phase(),
             },
         }

@@ -18,15 +18,26 @@ pub struct Trial {
     pub verified: usize,
     /// The number of members that have received the target in place, and have not passed.
     pub unverified: usize,
+    /// Whether one of those has been silent for so long that it would have passed by now.
+    has_silent_member: bool,
     /// A tenth of the available Pods.
     size: usize,
 }
 
 impl Trial {
     pub fn new(group: &Group, census: &Census) -> Trial {
+        let is_unverified = |it: &Entry| it.tests_target(group) && !it.is_verified(group);
+        let is_silent = |entry: &Entry| {
+            let window = entry
+                .report
+                .as_ref()
+                .map(|it| it.row.settings.stability_window);
+            window.is_some_and(|window| entry.age >= window.saturating_mul(2))
+        };
         Trial {
             verified: census.count(|it| it.is_verified(group)),
-            unverified: census.count(|it| it.tests_target(group) && !it.is_verified(group)),
+            unverified: census.count(is_unverified),
+            has_silent_member: census.any(|it| is_unverified(it) && is_silent(it)),
             size: census.count(Entry::is_available).div_ceil(10),
         }
     }
@@ -36,10 +47,14 @@ impl Trial {
     /// The first few Pods that leave are not replaced. Otherwise, some Pod would always be in its first window.
     pub fn shortfall(&self) -> usize {
         let tested = self.verified + self.unverified;
-        if tested >= self.size - self.size / 10 {
+        if tested >= self.quorum() {
             return 0;
         }
         self.size - tested
+    }
+
+    fn quorum(&self) -> usize {
+        self.size - self.size / 10
     }
 
     /// Returns whether so many members are silent that the target may have disconnected them.
@@ -48,7 +63,9 @@ impl Trial {
     }
 
     fn has_passed(&self) -> bool {
-        self.verified > 0 && self.shortfall() == 0 && !self.is_doubtful()
+        // A member that is still in its window is not the one silent member that the trial tolerates.
+        let passed = self.verified + usize::from(self.has_silent_member);
+        self.verified > 0 && passed >= self.quorum() && !self.is_doubtful()
     }
 }
 

@@ -9,8 +9,8 @@ use crate::tests::{SETTINGS, config_maps};
 use crate::{
     CheckResult, ConfigMapRevision, ConfigMapRevisionId, Evidence, Group, Load, MaxUnavailable,
     Outcome, Peer, PodId, Request, RolloutPhase, RolloutState, Row, SecretsId, Shard, ShardId,
-    Slot, StableTemplate, Stage, Summary, Survey, TemplateHash, TemplateId, Verdict, Waves,
-    Workload, WorkloadKind, WorkloadRef,
+    SizeLimit, Slot, StableTemplate, Stage, Summary, Survey, TemplateHash, TemplateId, Verdict,
+    Waves, Workload, WorkloadKind, WorkloadRef,
 };
 
 /// How long a change takes on one member.
@@ -330,6 +330,10 @@ impl Fleet {
         {
             return;
         }
+        // A handful of Pods would otherwise become a small group.
+        if self.pods.len() < 100 {
+            self.state.limit = SizeLimit::for_tests(2);
+        }
         let host = Host {
             id,
             settings: SETTINGS,
@@ -337,6 +341,7 @@ impl Fleet {
             latest: Some(latest.id()),
             fresh_latest: Some(latest.id()),
             secrets: SecretsId::default(),
+            is_forbidden: false,
             edited_at: Duration::ZERO,
             renewed_at: self.renewed_at,
             has_work: false,

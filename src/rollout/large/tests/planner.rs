@@ -105,6 +105,28 @@ fn silent_members_in_tenth_stop_edit() {
 }
 
 #[test]
+fn last_member_of_tenth_passes_its_window() {
+    let mut fleet = edited(20);
+    fleet.run_until(60, |it| it.count_with("B") == 2);
+    fleet.run(30);
+    assert_eq!(fleet.count_with("B"), 2);
+    fleet.run_until(10, |it| it.count_with("B") > 2);
+}
+
+#[test]
+fn one_silent_member_does_not_stop_edit() {
+    let mut fleet = edited(20);
+    fleet.run_until(10, |it| it.count_with("B") == 1);
+    fleet.run(5);
+    fleet.change_every(1, |pod| {
+        if pod.report.row.is_fallback {
+            pod.behavior = Behavior::LosesNode;
+        }
+    });
+    fleet.run_until(120, |it| it.group().stage == Stage::Proven);
+}
+
+#[test]
 fn second_silent_canary_stops_edit() {
     let mut fleet = edited(SMALLER);
     fleet.change_every(1, |pod| pod.behavior = Behavior::Disconnects);

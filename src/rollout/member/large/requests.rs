@@ -208,6 +208,15 @@ impl Member {
             let write = StateWrite::of(RolloutState::with_waves(group.clone(), waves));
             return Some((write, if is_planner { Urgency::Urgent } else { herd }));
         }
+        // Otherwise, only the log of this Pod would show why nothing happens.
+        let is_survey_forbidden =
+            (self.large.survey_error()).is_some_and(|it| it.kind == ErrorKind::Rejected);
+        if is_survey_forbidden && !waves.overview.is_forbidden {
+            let mut waves = waves.clone();
+            waves.overview.is_forbidden = true;
+            let next = RolloutState::with_waves(group.clone(), waves);
+            return Some((StateWrite::of(next), Urgency::Urgent));
+        }
         let (_, write) = self.large.term.as_ref()?.write.as_ref()?;
         Some((write.clone(), Urgency::Urgent))
     }
@@ -299,6 +308,10 @@ impl Member {
         group.secret_floor = None;
         let era = Era::new(self.config.long_id, self.client.version()?);
         let waves = Waves::new(era, &group, workload);
-        Some(StateWrite::of(RolloutState::with_waves(group, waves)))
+        let store = group.store_copy(self.own_copy().into_iter());
+        Some(StateWrite {
+            store,
+            ..StateWrite::of(RolloutState::with_waves(group, waves))
+        })
     }
 }

@@ -96,6 +96,7 @@ impl Member {
             latest,
             fresh_latest: latest.filter(|it| self.client.fresh_revision() == Some(*it)),
             secrets: self.local.secrets_id,
+            is_forbidden: self.is_report_forbidden(),
             edited_at: self.since.latest,
             renewed_at: self.large.role.map_or(now, |(_, since)| since),
             has_work: self.has_work(now),

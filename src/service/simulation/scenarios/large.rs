@@ -2,7 +2,7 @@
 
 use kubesup_rollout::MaxUnavailable::Count;
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing};
-use kubesup_rollout::{Problem, SHARDS, Stage};
+use kubesup_rollout::{Problem, SHARDS, Stage, Summary};
 
 use crate::secs;
 use crate::world::Edit::{self, ListsPeers, NeedsV2, New, Newer, Old, Rejected, Typo, Unhealthy};
@@ -493,6 +493,21 @@ fn group_without_shard_permission_keeps_revision() {
     world.shards.is_forbidden = false;
     world.assert_settles(Complete, New);
     assert!(world.state.is_large());
+}
+
+#[test]
+fn status_shows_lost_shard_permission() {
+    let mut world = large(DOZEN);
+    world.shards.is_forbidden = true;
+    world.change(Change::Edit(New));
+    world.run(30);
+    assert!(world.all_run(Old));
+    let summary = Summary::of_large_group(&world.state, &world.survey(None), None);
+    assert_eq!(summary.problems, [Problem::TooManyMembers(12)]);
+    world.shards.is_forbidden = false;
+    world.assert_settles(Complete, New);
+    let summary = Summary::of_large_group(&world.state, &world.survey(None), None);
+    assert_eq!(summary.problems, []);
 }
 
 #[test]

@@ -71,7 +71,7 @@ impl World {
         PodId::long(&pod::pod_uid(self.setup, index))
     }
 
-    pub(super) fn survey(&self, workload: Option<Workload>) -> Survey {
+    pub fn survey(&self, workload: Option<Workload>) -> Survey {
         let peer = |(index, serving, terminating)| Peer {
             id: self.long_id(index),
             ..pod::peer(index, serving, terminating)

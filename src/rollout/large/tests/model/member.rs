@@ -208,6 +208,7 @@ impl SimMember {
             latest: Some(*EDIT),
             fresh_latest: None,
             secrets: crate::SecretsId::default(),
+            is_forbidden: false,
             edited_at: Duration::ZERO,
             renewed_at: now,
             has_work: self.turn().is_some(),
