@@ -231,12 +231,17 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Returns whether a member without a slot has become unavailable after it loaded a Secret, or this edit.
+    /// Returns whether a member that is not using a slot may be down because of a Secret, this edit, or its last change.
     fn may_be_harmed(&self, entry: &Entry, edit: Option<ConfigMapRevisionId>) -> bool {
         let (Some(report), Some(row)) = (&entry.report, self.group.rows.get(&entry.id)) else {
             return false;
         };
         let has_edit = row.exit_fails && Some(row.revision) == edit;
-        !entry.is_available() && !entry.is_busy() && (has_edit || report.has_untested_secrets)
+        let is_lost = !entry.is_available() && (has_edit || report.has_untested_secrets);
+        // A member that asks for another permit during its restart has given up its slot, but is still restarting.
+        let is_changing = row.slot.is_some()
+            && report.wants.iter().any(|it| it.access == Access::Repair)
+            && !entry.is_overdue();
+        !entry.is_busy() && (is_lost || is_changing)
     }
 }

@@ -194,6 +194,27 @@ fn frozen_member_delays_no_other_member() {
     assert!(matches!(fleet.summary().waiting, Some(Wait::Claim(pods)) if pods.len() == 1));
 }
 
+/// A member is down during its restart, so it reports that it wants the edit. That gives up its slot.
+#[test]
+fn restarting_members_that_want_edit_use_budget() {
+    let mut fleet = edited(SMALLER);
+    fleet.run_until(100, |it| it.count_with("B") > 1);
+    let wants = vec![Permit {
+        access: Access::Repair,
+        edit: Some(revision("B").id()),
+    }];
+    let behind = |index: &usize| fleet.pods[*index].report.row.is_fallback;
+    let restarting: Vec<_> = (1..SMALLER).filter(behind).take(SMALLER / 4).collect();
+    for index in restarting {
+        let pod = &mut fleet.pods[index];
+        pod.die();
+        (pod.report.row.slot, pod.report.wants) = (Some(Slot::Restart), wants.clone());
+        fleet.store(index);
+    }
+    fleet.run(120);
+    assert!(fleet.count_with("B") <= SMALLER / 10);
+}
+
 #[test]
 fn budget_of_one_applies() {
     let mut fleet = edited(SMALLER);
