@@ -607,7 +607,13 @@ impl World {
     /// Returns whether a Pod can have taken its slot before it observed the number of Pods. One check follows the slot.
     fn has_just_resized(&self) -> bool {
         let check = self.setup.check_time * u32::from(self.setup.has_check);
-        self.now < self.history.resized_at + self.view_delay() + check
+        // A large group counts its Pods in a survey. The next survey and its write, two reports and a fence can follow.
+        let wave = if self.state.is_large() {
+            secs(1) + self.setup.latency * 16
+        } else {
+            Duration::ZERO
+        };
+        self.now < self.history.resized_at + self.view_delay() + check + wave
     }
 
     /// Returns whether a Pod can have taken its slot before it observed the rolling update.
