@@ -137,6 +137,42 @@ shrink_and_grow() {
   pass "the Deployment shrinks to a small group, and grows again during an edit"
 }
 
+# Prints the address of each Pod of the Deployment that has loaded the configuration.
+loaders() {
+  local address
+  for address in $(each_pod '{.status.podIP}' --selector=app.kubernetes.io/name=web); do
+    if curl --silent --max-time 5 "http://$address:8080/loaded" | grep "$config" >/dev/null; then echo "$address"; fi
+  done
+}
+filter_requests() { # -I|-D ADDRESS...
+  local address
+  for address in "${@:2}"; do iptables "$1" INPUT -s "$address" -p tcp --dport 6443 -j DROP; done
+}
+# The Pods stay ready, so only their missing reports can stop the edit.
+disconnected_tenth() {
+  local canary tenth
+  # A tenth of 21 Pods is the canary and two others.
+  scale 21
+  assert_complete
+  config="version 7"
+  apply
+  await "the canary has the edit" 60 '[ -n "$(loaders)" ]'
+  canary=$(loaders)
+  await "a tenth of the Pods has the edit" 60 '[ "$(loaders | wc -l)" -ge 3 ]'
+  mapfile -t tenth < <(loaders | grep -vxF "$canary")
+  [ ${#tenth[@]} = 2 ] || fail "expected two Pods after the canary: ${tenth[*]}"
+  filter_requests -I "${tenth[@]}"
+  # This covers several windows, and the replacement of a disconnected planner.
+  expect_wait 1 web 1m "$(each_pod '{.metadata.name}' --field-selector="status.podIP=${tenth[0]}")"
+  [ "$(loaders | wc -l)" = 3 ] || fail "the edit has passed the disconnected Pods: $(histories web)"
+  filter_requests -D "${tenth[@]}"
+  assert_complete
+  scale 6
+  await "the additional Pods are gone" 120 '[ "$(each_pod x --selector=app.kubernetes.io/name=web | wc -l)" = 6 ]'
+  assert_complete
+  pass "an edit stops while two Pods of the first tenth cannot reach the API server, and then continues"
+}
+
 is_stable() { # NAME
   kubesup rollout status "$(workload "$1")" -o json |
     python3 -c 'import json, sys; status = json.load(sys.stdin); sys.exit(status["stable"] != status["latest"])'
@@ -146,7 +182,7 @@ lost_node() {
   local name lost
   dead=node-3
   "$here/power.sh" off $dead
-  config="version 7"
+  config="version 8"
   apply
   for name in "${groups[@]}"; do
     mapfile -t lost < <(each_pod '{.metadata.name}' --selector="app.kubernetes.io/name=$name" --field-selector="spec.nodeName=$dead")
@@ -175,4 +211,5 @@ good_edit
 typo
 release_with_edit
 shrink_and_grow
+disconnected_tenth
 lost_node
