@@ -623,3 +623,18 @@ fn second_restart_needs_new_wave() {
     world.run(20);
     assert_eq!(world.log.restarts.len(), 1);
 }
+
+#[test]
+fn broken_canary_does_not_keep_fix_from_others() {
+    for broken in [0, 1, 11] {
+        let mut world = large(DOZEN);
+        world.change(Change::Edit(New));
+        world.within(30, |it| !loaders(it, New).is_empty());
+        world.change(Change::Exit(loaders(&world, New)[0]));
+        world.assert_settles(Failed, Old);
+        world.change(Change::Break(broken));
+        world.change(Change::Obsolete(Old));
+        world.within(700, |it| it.working().count() == 11);
+        world.settle();
+    }
+}
