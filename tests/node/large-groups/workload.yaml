@@ -47,9 +47,6 @@ spec:
           args: [sh, -c, cat /kubesup/svc/$name/files/app.conf >>/kubesup/loaded && exec httpd -f -p 8080 -h /kubesup]
           readinessProbe:
             httpGet: {path: /readyz, port: 9631}
-            periodSeconds: 1
-            timeoutSeconds: 5
-            failureThreshold: 1
           volumeMounts: [{name: kubesup, mountPath: /kubesup}]
       volumes: [{name: kubesup, emptyDir: {}}]
 ---
