@@ -9,6 +9,7 @@ mod port;
 mod source;
 mod tasks;
 mod termination_message;
+mod token;
 
 use std::path::Path;
 
@@ -45,8 +46,8 @@ pub fn run(arguments: Arguments, directory: Option<&Path>) -> Result<i32, StartE
         piped,
         ..ProcessEnv::read()
     };
-    // The gateway token is the only secret that a program with the same user cannot read anyway. Hiding it also closes
-    // `/proc/1/fd`, through which many programs and hooks write to the container's log.
+    // Hiding the process also closes `/proc/1/fd`, through which some programs and hooks write to the container's log.
+    // It is therefore done only for a secret that a program with the same user cannot read anyway.
     if process_env.token.as_ref().is_some_and(|it| !it.is_empty()) {
         rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)
             .map_err(|error| unavailable("make the process non-dumpable", error.into()))?;
@@ -82,7 +83,8 @@ async fn supervise(
         StartError::Unavailable(format!("cannot install signal handlers: {error}"))
     })?;
     let arguments = directory::resolve_arguments(arguments, directory);
-    let source = StateSource::of(&arguments, &process_env)?;
+    let mut source = StateSource::of(&arguments, &process_env)?;
+    let exposure = token::hide(&mut source)?;
     let variables = source.environment(&process_env.environment)?;
     let local = source.local_layer(&process_env.environment);
     let mut layers = layers(&arguments, &process_env, local, &variables)?;
@@ -98,7 +100,9 @@ async fn supervise(
 
     let mut tasks = Tasks::new(CancellationToken::new());
     let pod_ip = variables.get("POD_IP").and_then(|ip| ip.parse().ok());
-    let store = Store::new(source.identity(), layers).with_addresses(hosts::pod_ips(pod_ip));
+    let store = Store::new(source.identity(), layers)
+        .with_addresses(hosts::pod_ips(pod_ip))
+        .with_warning(exposure);
     let metrics = Metrics::new();
     let (supervisor, channels) = Handle::new(store.watches().clone(), metrics.clone());
     let open = |listen| Port::open(&listen, &source);

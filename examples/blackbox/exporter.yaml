@@ -20,6 +20,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: blackbox}
       annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: kubesup-binary
         kubesup.dev/templates: blackbox-templates
         kubesup.dev/check: /bin/blackbox_exporter --config.check --config.file=/kubesup/svc/blackbox/config/blackbox.yml
         # The response reports a refused reload, so the request needs no reconfigure-confirm.
@@ -33,7 +34,7 @@ spec:
           # registry and update the name.
           image: kubesup:0.1.0
           args: [install, /kubesup]
-          volumeMounts: [{name: kubesup, mountPath: /kubesup}]
+          volumeMounts: [{name: kubesup-binary, mountPath: /kubesup}]
       containers:
         - name: blackbox
           image: prom/blackbox-exporter
@@ -44,5 +45,9 @@ spec:
             - {name: supervisor, containerPort: 9631}
           readinessProbe: {httpGet: {path: /readyz, port: supervisor}}
           livenessProbe: {httpGet: {path: /livez, port: supervisor}}
-          volumeMounts: [{name: kubesup, mountPath: /kubesup}]
-      volumes: [{name: kubesup, emptyDir: {}}]
+          volumeMounts:
+            - {name: kubesup, mountPath: /kubesup}
+            - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
+      volumes:
+        - {name: kubesup, emptyDir: {medium: Memory}}
+        - {name: kubesup-binary, emptyDir: {}}

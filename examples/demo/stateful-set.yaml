@@ -56,4 +56,4 @@ spec:
               mountPath: /kubesup
       volumes:
         - name: kubesup
-          emptyDir: {}
+          emptyDir: {medium: Memory}

@@ -61,5 +61,6 @@ spec:
             - name: kubesup
               mountPath: /kubesup
       volumes:
+        # The certificate's key must not reach the node's disk.
         - name: kubesup
-          emptyDir: {}
+          emptyDir: {medium: Memory}

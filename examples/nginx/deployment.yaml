@@ -11,6 +11,8 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: nginx}
       annotations:
+        # nginx's temporary files must not keep Cluster Autoscaler from removing a node.
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: kubesup-disk
         kubesup.dev/config: nginx-config
         # Try each edit on one Pod first, and roll back if it fails.
         kubesup.dev/rollout: canary
@@ -54,6 +56,11 @@ spec:
           volumeMounts:
             - name: kubesup
               mountPath: /kubesup
+            - name: kubesup-disk
+              mountPath: /kubesup/disk
       volumes:
+        # The rendered files can contain Secrets, so they stay in memory. nginx's temporary files are on the disk.
         - name: kubesup
+          emptyDir: {medium: Memory}
+        - name: kubesup-disk
           emptyDir: {}

@@ -19,8 +19,10 @@ components:
   # Apply the "restricted" Pod Security Standard and a read-only root filesystem.
   restricted: true
 
-# Add a hook Job that fails the release if kubesup rolls its edit back. Requires components.rollout.
-gate: false
+# Add a hook Job that fails the release if kubesup rolls its edit back. By default, an upgrade has the Job if
+# components.rollout and components.initContainer are enabled, and an unconfirmed edit only warns. `true` also waits for
+# an installation, and fails for an unconfirmed edit. Set `false` with Argo CD.
+gate: null
 
 # The kubesup image for components.initContainer and the gate. See docs/how-to/install.md.
 kubesup:

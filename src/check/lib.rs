@@ -19,6 +19,7 @@ mod report;
 mod restart_loop;
 mod rollout;
 mod rule;
+mod secret_storage;
 mod secrets;
 mod selector;
 mod settings;
@@ -42,6 +43,7 @@ pub use settings::{CheckInput, EffectiveSetting, ResolvedPod, resolve_pod};
 pub use startup::{configuration_errors, directory_errors, directory_warnings};
 pub use subject::{Subject, subjects};
 pub use target::{Completeness, Target};
+pub use token::hidden_token;
 pub use unlisted::{unlisted_files, unlisted_live_files};
 pub use workload_role::{large_group_role, workload_role};
 
@@ -55,6 +57,7 @@ pub fn check(target: &Target<'_>) -> Vec<Finding> {
     findings.extend(selector::findings(target));
     findings.extend(files::findings(target));
     findings.extend(volumes::findings(target));
+    findings.extend(secret_storage::named(target));
     findings.extend(token::findings(target));
     findings.extend(container::findings(target));
     findings.extend(host_network::findings(target));

@@ -72,6 +72,7 @@ rules! {
     UnlistedFile "unlisted-file" Warning "A project has a file in files/, config/ or hooks/ that its kustomization does not provide at that path";
     NoToken "no-token" Error "The container has no service account token that it can read, which kubesup needs to call the API server";
     ReadableToken "readable-token" Warning "A canary may run as root, and every user in its container or its fsGroup can read the token, so an unprivileged worker could choose the configuration of new Pods";
+    HiddenToken "hidden-token" Warning "The service account has a Role for the program, but the program cannot read the token";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or selects only one role, so the members cannot discover each other";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
     FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a file, such as a certificate, changes";
@@ -97,6 +98,7 @@ rules! {
     HostNetworkProbe "host-network-probe" Error "A Pod with `hostNetwork` has a probe on kubesup's port, where the kubesup of another Pod can respond";
     // The Pod never starts.
     NotInstalled "not-installed" Error "No init container provides the kubesup executable";
+    SecretOnDisk "secret-on-disk" Error "kubesup must write the content of a Secret, but its root directory is not an emptyDir with `medium: Memory`";
     HostNetworkSysctl "host-network-sysctl" Error "A Pod with `hostNetwork` sets a network sysctl, which Kubernetes rejects";
     ProbePort "probe-port" Warning "A probe requests /readyz or /livez outside kubesup's port, and health-check uses neither path";
     ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";

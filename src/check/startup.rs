@@ -21,6 +21,7 @@ use crate::files;
 use crate::finding::Finding;
 use crate::restart_loop;
 use crate::rule::Rule;
+use crate::secret_storage;
 use crate::secrets::ExternalSecrets;
 use crate::target::{Completeness, Target};
 
@@ -205,7 +206,7 @@ fn rendered(
     config: &RenderedConfig,
     unknown: UnknownValues,
 ) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(secret_storage::rendered(target, state, config, unknown));
     for (hook, source) in &config.package.hooks {
         if let Some(text) = config.files.get(hook.path())
             && let Err(error) = shebang(text)

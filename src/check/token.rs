@@ -1,9 +1,13 @@
 //! Checks which users can read the service account token.
 
 use k8s_openapi::api::core::v1::{Container, PodSpec, ServiceAccount, Volume};
+use kubesup_manifests::Document;
 use kubesup_settings::RolloutMode;
+use kubesup_settings::paths::PRIVATE_TOKEN;
+use serde_json::Value;
 
 use crate::finding::Finding;
+use crate::manifests::Manifests;
 use crate::rule::Rule;
 use crate::subject::Subject;
 use crate::target::Target;
@@ -28,7 +32,8 @@ const ROOT_ONLY_VOLUME: &str = "volumes: [{name: token, projected: {defaultMode:
 pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
     let subject = target.subject;
     let (spec, container) = (subject.pod.spec.as_ref()?, subject.manifest()?);
-    let mode = mounted_mode(spec, container);
+    let mode = mounted_mode(spec, container, PRIVATE_TOKEN)
+        .or_else(|| mounted_mode(spec, container, TOKEN_PATH));
     if mode.is_none()
         && let Some(finding) = not_mounted(subject, spec, &target.objects.accounts)
     {
@@ -49,6 +54,44 @@ pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
         _ => return None,
     };
     Some(finding.with_key(subject.container_field("volumeMounts")))
+}
+
+/// Warns if the program has no token, although its service account has a role that is not kubesup's.
+pub fn hidden_token(subject: &Subject, manifests: &Manifests) -> Option<Finding> {
+    let (spec, container) = (subject.pod.spec.as_ref()?, subject.manifest()?);
+    mounted_mode(spec, container, PRIVATE_TOKEN)?;
+    let account = subject.service_account();
+    let (binding, _) = manifests
+        .objects()
+        .find(|(_, object)| grants_other_role(object, &account))?;
+    let text = format!(
+        "{binding} gives the service account {account} permissions that are not kubesup's, but the program cannot read \
+         the token"
+    );
+    let finding = Finding::new(Rule::HiddenToken, text).with_suggestion(&[
+        format!("if the program calls the API server, remove the mounts at {PRIVATE_TOKEN} and {TOKEN_PATH}"),
+        "with kubesup's chart, set workload.pod.automountServiceAccountToken to true instead".to_owned(),
+        "if only kubesup or a sidecar needs the permissions, put kubesup in the name of the role".to_owned(),
+    ]);
+    Some(
+        finding
+            .with_object(&subject.object)
+            .with_key(subject.container_field("volumeMounts")),
+    )
+}
+
+/// Returns whether the object binds the account to a role. The roles that kubesup generates have `kubesup` in their
+/// names, and do not count.
+fn grants_other_role(object: &Document, account: &str) -> bool {
+    let is_account = |subject: &Value| {
+        let has = |field: &str, value: &str| subject.get(field).is_some_and(|it| it == value);
+        has("kind", "ServiceAccount") && has("name", account)
+    };
+    let subjects = object.value.get("subjects").and_then(Value::as_array);
+    object
+        .text("/roleRef/name")
+        .is_some_and(|role| !role.contains("kubesup"))
+        && subjects.into_iter().flatten().any(is_account)
 }
 
 fn exposed() -> Finding {
@@ -82,10 +125,10 @@ fn unreadable() -> Finding {
     Finding::new(Rule::NoToken, text).with_suggestion(&["remove the token's volume and its mount"])
 }
 
-/// Returns the mode of the token in a volume that the container mounts at the standard path.
-fn mounted_mode(spec: &PodSpec, container: &Container) -> Option<i32> {
+/// Returns the mode of the token in a volume that the container mounts at this path.
+fn mounted_mode(spec: &PodSpec, container: &Container, path: &str) -> Option<i32> {
     let mut mounts = container.volume_mounts.iter().flatten();
-    let mount = mounts.find(|mount| mount.mount_path.trim_end_matches('/') == TOKEN_PATH)?;
+    let mount = mounts.find(|mount| mount.mount_path.trim_end_matches('/') == path)?;
     let mut volumes = spec.volumes.iter().flatten();
     token_mode(volumes.find(|volume| volume.name == mount.name)?)
 }

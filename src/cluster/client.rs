@@ -28,6 +28,7 @@ use super::outage::Coordinator;
 use super::resolver::Resolver;
 use super::small_file;
 use super::timeouts::Timeouts;
+use super::token::{self, TokenReader};
 use super::transport::Transport;
 
 /// Maximum size in bytes of the service account's token or CA file.
@@ -129,6 +130,8 @@ fn reason(error: &KubeconfigError) -> String {
 pub struct Access {
     config: Config,
     origin: String,
+    /// Replaces the credentials of `config` in a [`Connection`].
+    token: Option<TokenReader>,
 }
 
 /// Shows the server address and its source, so that users can notice a wrong cluster.
@@ -139,6 +142,12 @@ impl fmt::Display for Access {
 }
 
 impl Access {
+    /// Makes a [`Connection`] take its token from the reader, instead of reading the file.
+    pub fn use_token(&mut self, reader: TokenReader) {
+        self.config.auth_info.token_file = None;
+        self.token = Some(reader);
+    }
+
     /// Returns the namespace of the kubeconfig context, or `default` for in-cluster access.
     pub fn namespace(&self) -> &str {
         &self.config.default_namespace
@@ -147,7 +156,7 @@ impl Access {
     /// Builds a client for commands. Unlike a [`Connection`], this client uses HTTP/1.1, supports protocol upgrades
     /// and retries throttled requests. `Client::try_from` is similar, but resolves names with the C library.
     pub(super) fn plain(self) -> Result<Client, ClientError> {
-        let Access { config, origin } = self;
+        let Access { config, origin, .. } = self;
         // Fails only if a provider is already installed, and ring is the only provider in the binary.
         #[expect(deprecated, reason = "see rustls in Cargo.toml")]
         let _already_installed = rustls::crypto::ring::default_provider().install_default();
@@ -215,10 +224,7 @@ pub fn in_cluster(
             variable: HOST,
             problem: format!("is '{host}', which is not a valid host: {source}"),
         })?;
-    let files = [
-        service_account.join("token"),
-        service_account.join("ca.crt"),
-    ];
+    let files = [token::file(service_account), service_account.join("ca.crt")];
     for file in &files {
         // Read the files early, because a later error would not include the path or the fix.
         small_file::read(file, FILE).map_err(|source| ClientError::ServiceAccount {
@@ -235,6 +241,7 @@ pub fn in_cluster(
     Ok(Access {
         config,
         origin: service_account.display().to_string(),
+        token: None,
     })
 }
 
@@ -282,6 +289,7 @@ pub(super) fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Ac
     Ok(Access {
         config,
         origin: file.display().to_string(),
+        token: None,
     })
 }
 
@@ -307,6 +315,7 @@ fn proxied(kubeconfig: &Kubeconfig) -> Option<String> {
 pub struct Connection {
     config: Config,
     auth: Option<Arc<AuthLayer>>,
+    token: Option<TokenReader>,
     headers: ExtraHeadersLayer,
     transport: Transport,
     timeouts: Timeouts,
@@ -318,7 +327,11 @@ pub struct Connection {
 /// Like kubectl, uses the system roots for an `https` server without a configured CA. Loading the roots takes about 26
 /// ms on a temporary thread. In an image without roots (`scratch`), the error suggests configuring a CA.
 pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, ClientError> {
-    let Access { mut config, origin } = access;
+    let Access {
+        mut config,
+        origin,
+        token,
+    } = access;
     let server = authority(&config);
     // Fails only if a provider is already installed, and ring is the only provider in the binary.
     #[expect(deprecated, reason = "see rustls in Cargo.toml")]
@@ -354,6 +367,7 @@ pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, C
     };
     Ok(Connection {
         auth: config.auth_layer().map_err(credentials)?.map(Arc::new),
+        token,
         headers: config.extra_headers_layer().map_err(credentials)?,
         transport: Transport::new(tls, name, timeouts.response),
         coordinator: Coordinator::new(timeouts.outage_backoff.clone()),
@@ -426,12 +440,17 @@ impl Connection {
         F: Future<Output = Result<Response<B>, BoxError>> + Send + 'static,
         B: hyper::body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     {
-        let transport = self.transport.clone();
+        let (transport, token) = (self.transport.clone(), self.token.clone());
         let service = ServiceBuilder::new()
             .layer(self.config.base_uri_layer())
             .option_layer(self.auth.as_deref())
             .layer(&self.headers)
-            .service(service_fn(move |request| send(transport.clone(), request)));
+            .service(service_fn(move |mut request| {
+                if let Some(token) = &token {
+                    token.authorize(&mut request);
+                }
+                send(transport.clone(), request)
+            }));
         Client::new(service, self.config.default_namespace.clone())
     }
 }

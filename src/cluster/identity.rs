@@ -12,7 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kubesup_state::PodIdentity;
 use serde::Deserialize;
 
-use super::small_file;
+use super::{small_file, token};
 
 /// The directory where the kubelet mounts the service account token, CA and namespace.
 pub const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -41,7 +41,7 @@ impl Files {
     /// Reads the files. The token and namespace are in `service_account` (see [`SERVICE_ACCOUNT`]).
     pub fn read(service_account: &Path) -> Files {
         Files {
-            token: small_file::read(&service_account.join("token"), TEXT).ok(),
+            token: small_file::read(&token::file(service_account), TEXT).ok(),
             namespace: small_file::read(&service_account.join("namespace"), TEXT).ok(),
             mountinfo: small_file::read(Path::new("/proc/self/mountinfo"), MOUNTS).ok(),
         }

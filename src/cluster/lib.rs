@@ -32,6 +32,7 @@ mod sanitize;
 mod small_file;
 mod status;
 pub mod timeouts;
+pub mod token;
 pub mod transfer;
 mod transport;
 pub mod watch;

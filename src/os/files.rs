@@ -8,6 +8,7 @@
 mod atomic;
 mod attributes;
 mod check_dir;
+mod data_links;
 mod diff;
 pub mod error;
 pub mod export;
@@ -30,6 +31,7 @@ use std::path::{Path, PathBuf};
 
 pub use attributes::Readers;
 use attributes::{Attributes, Modes};
+pub use data_links::link_data_directories;
 use diff::Writes;
 pub use error::FilesError;
 pub use kubesup_settings::FileModes;

@@ -5,6 +5,7 @@
 
 mod arch;
 mod arg_max;
+mod confine;
 mod descendants;
 pub(crate) mod format;
 pub mod interpreter;
@@ -26,6 +27,7 @@ pub mod users;
 use std::io;
 
 pub use arg_max::size_error as no_room;
+pub use confine::{ConfineError, hide_directory};
 pub use descendants::{
     CleanupSpec, CleanupStep, NextScan, ProcessCleanup, new_worker, signal_handler,
 };

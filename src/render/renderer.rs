@@ -54,6 +54,18 @@ pub struct RenderedConfig {
     pub blank_ports: Vec<MissingPort>,
 }
 
+impl RenderedConfig {
+    /// Returns whether the rendered files or the service files can have content from a Secret. `state` is the cluster
+    /// state that was rendered.
+    pub fn has_secret_content(&self, state: &ClusterState) -> bool {
+        let has_secret_variables =
+            self.environment.has_secrets() || state.pod.container.has_secret_variables();
+        state.inputs.secret_files().next().is_some()
+            || self.secret_paths.iter().next().is_some()
+            || (self.secret_paths.in_context && has_secret_variables)
+    }
+}
+
 /// The files for one run of the `check` hook. Their service paths point to the staging directory.
 #[derive(Debug, Clone)]
 pub struct StagedFiles {

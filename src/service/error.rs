@@ -27,6 +27,19 @@ pub enum DiskError {
     /// The service directory cannot be opened or written.
     #[error("{0}")]
     Files(String),
+    /// The files have content from a Secret, but their directory is on a disk.
+    #[error(
+        "cannot write the content of a Secret to {}, which is not in memory; mount an emptyDir with medium: Memory \
+         at {}, or accept a disk with KUBESUP_CACHE_SECRETS=true",
+        directory.display(),
+        mount_path.display()
+    )]
+    SecretOnDisk {
+        /// The directory that is on a disk.
+        directory: std::path::PathBuf,
+        /// The path at which to mount the volume.
+        mount_path: std::path::PathBuf,
+    },
     /// A link cannot be created.
     #[error("{0}")]
     Link(String),

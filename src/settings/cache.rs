@@ -13,16 +13,16 @@ pub const OFFLINE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct CacheSettings {
     /// The cache directory, or `None` if caching is disabled.
     pub directory: Option<PathBuf>,
-    /// Whether Secrets may be cached on disk.
+    /// Whether Secrets may be written to a disk, in the cache or in the service directory.
     pub secrets: Secrets,
 }
 
-/// The storage on which Secrets may be cached.
+/// The storage to which Secrets may be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Secrets {
-    /// Cache Secrets only if the directory is on a tmpfs.
+    /// Write Secrets only if the directory is on a tmpfs.
     #[default]
     InMemory,
-    /// Cache Secrets on any file system.
+    /// Write Secrets to any file system.
     Anywhere,
 }

@@ -13,6 +13,16 @@ pub fn relocate(text: &str, root: &Path) -> String {
 /// The subdirectory of the service directory in which new files are staged for the `check` hook.
 pub const STAGED: &str = ".staged";
 
+/// The subdirectories of the service directory to which kubesup can write the content of a Secret. The first is the
+/// service directory itself, which has the copy of the `run` hook and the staged files.
+pub const WRITTEN: [&str; 5] = ["", "config", "config_install", "files", "hooks"];
+
+/// The subdirectory of the root at which a Pod can mount a volume for the program's own data.
+pub const DISK: &str = "disk";
+
+/// The directory in which a Pod can mount a service account token that kubesup hides from the program.
+pub const PRIVATE_TOKEN: &str = "/kubesup-token";
+
 /// The locations of the service's files under `<root>/svc/<name>`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Paths {
@@ -32,6 +42,22 @@ impl Paths {
             svc: self.svc.join(STAGED),
             ..self.clone()
         }
+    }
+
+    /// Returns the path at which a Pod mounts the volume for kubesup's files. A volume at Habitat's root would hide the
+    /// installed packages.
+    pub fn volume(&self) -> PathBuf {
+        if self.root == Path::new("/hab") {
+            self.root.join("svc")
+        } else {
+            self.root.clone()
+        }
+    }
+
+    /// Returns `<root>/disk/svc/<name>`, which has the program's own directories if `<root>/disk` exists.
+    pub fn disk_svc(&self) -> PathBuf {
+        let name = self.svc.file_name().unwrap_or_default();
+        self.root.join(DISK).join("svc").join(name)
     }
 
     /// Returns `<svc>/<name>` as a string.

@@ -40,8 +40,8 @@ macro_rules! table {
                  Local mode has no cache."
                 { cache: CacheSettings = cache() };
             CacheSecrets ["cache-secrets" "BOOL" Local Is("false")]
-                "Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a \
-                 tmpfs"
+                "Allow writing Secrets to a disk. If false, the root and cache directories of a Pod must be on a tmpfs \
+                 to contain a Secret"
                 + "An emptyDir volume with medium: Memory is a tmpfs.";
             ListenHttp ["listen-http" "ADDR" Local Is("[::]:9631")]
                 "Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or \"none\" to disable"

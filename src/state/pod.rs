@@ -1,5 +1,6 @@
 //! Extracts this Pod's metadata, container and settings layer from the API object.
 
+pub mod mounts;
 pub mod probes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use kubesup_settings::quantity;
 use kubesup_settings::{Layer, Origin, PodField};
 use serde::{Deserialize, Serialize};
 
+use self::mounts::Mounts;
 use self::probes::Probes;
 use super::{Part, PodIdentity, Replicas, validate};
 
@@ -89,9 +91,18 @@ pub struct Container {
     /// The probes of this container and of the others in its Pod.
     #[serde(skip)]
     pub probes: Probes,
+    /// The volumes that the container mounts.
+    #[serde(skip)]
+    pub mounts: Mounts,
 }
 
 impl Container {
+    /// Returns whether any environment variable can come from a Secret.
+    pub fn has_secret_variables(&self) -> bool {
+        let mut parts = self.env_from.iter();
+        !self.secret_variables.is_empty() || parts.any(|(part, _)| matches!(part, Part::Secret(_)))
+    }
+
     /// Returns whether the value of an environment variable can come from a Secret.
     pub fn may_be_secret(&self, name: &str) -> bool {
         let provides = |(part, prefix): &(Part, String)| {
@@ -289,6 +300,7 @@ fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerEr
             .or_else(|| status?.stop_signal.clone()),
         probe_grace: probe_grace(found),
         probes: Probes::of(pod, found),
+        mounts: Mounts::of(pod, found),
         is_task: is_task(pod, &found.name),
         ..Container::with_environment(found)
     })
@@ -304,10 +316,7 @@ pub fn containers(pod: &Pod) -> impl Iterator<Item = &ApiContainer> {
 
 /// Returns whether any container gets an environment variable from a Secret.
 pub fn has_secret_variables(pod: &Pod) -> bool {
-    containers(pod).map(Container::with_environment).any(|it| {
-        let mut parts = it.env_from.iter();
-        !it.secret_variables.is_empty() || parts.any(|(part, _)| matches!(part, Part::Secret(_)))
-    })
+    containers(pod).any(|it| Container::with_environment(it).has_secret_variables())
 }
 
 /// Returns the kubelet's status of a container or an init container.

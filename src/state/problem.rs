@@ -156,10 +156,10 @@ impl fmt::Display for Problem {
     }
 }
 
-/// A part of an object that kubesup ignores.
+/// A part of an object that kubesup ignores or cannot honor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
-    /// The kind of the ignored part.
+    /// The kind of that part.
     pub kind: WarningKind,
     /// One line that names the object, the cause and the fix. Only for output.
     pub message: String,
@@ -174,6 +174,8 @@ pub enum WarningKind {
     InvalidValue,
     /// A service file conflicts with another file.
     ServiceFile,
+    /// The node cannot provide a protection that the Pod asks for.
+    Protection,
 }
 
 impl WarningKind {

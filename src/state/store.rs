@@ -41,6 +41,8 @@ pub struct Store {
     layers: Layers,
     /// See [`Store::with_addresses`].
     addresses: Vec<IpAddr>,
+    /// See [`Store::with_warning`].
+    host_warning: Option<Warning>,
     pod: PodState,
     slices: BTreeMap<String, BTreeMap<String, Slice>>,
     /// The members, cached until the slices or this Pod change, so that the cost of a configuration edit is independent
@@ -108,6 +110,7 @@ impl Store {
             identity,
             layers,
             addresses: Vec::new(),
+            host_warning: None,
             pod: PodState::Unknown,
             slices: BTreeMap::new(),
             members: OnceCell::new(),
@@ -138,6 +141,15 @@ impl Store {
     #[must_use]
     pub fn with_addresses(self, addresses: Vec<IpAddr>) -> Self {
         Store { addresses, ..self }
+    }
+
+    /// Sets a warning about the node, which the observed state then includes.
+    #[must_use]
+    pub fn with_warning(self, host_warning: Option<Warning>) -> Self {
+        Store {
+            host_warning,
+            ..self
+        }
     }
 
     /// Returns this Pod's UID, if known.
@@ -302,7 +314,7 @@ impl Store {
     }
 
     fn warnings(&self) -> Vec<Warning> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.host_warning.clone());
         if let PodState::Present(present) = &self.pod {
             warnings.extend(WarningKind::Annotation.warnings(present.warnings.clone()));
         }

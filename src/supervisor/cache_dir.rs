@@ -13,9 +13,11 @@ use kubesup_service::{HandoverRecord, LoadedCache};
 use kubesup_settings::CacheSettings;
 use kubesup_settings::cache::Secrets;
 use kubesup_state::CachedState;
-use rustix::fs::{FsWord, Mode, OFlags, statfs};
+use rustix::fs::{Mode, OFlags};
 use tempfile::NamedTempFile;
 use tracing::{debug, info};
+
+use crate::memory::is_in_memory;
 
 /// The file that stores the cached cluster state and the own copy.
 const STATE_FILE: &str = "state";
@@ -29,8 +31,6 @@ const PRIVATE: u32 = 0o700;
 ///
 /// The file contains only a revision ID, a UID, an image name and a few numbers.
 const MAX_HANDOVER_BYTES: u64 = 4096;
-/// The `statfs` type of a tmpfs (`linux/magic.h`).
-const TMPFS: FsWord = 0x0102_1994;
 
 /// The cache directory and its storage policy.
 #[derive(Debug, Clone)]
@@ -134,7 +134,7 @@ impl Cache {
         self.create_directory().map_err(io)?;
         if let Some(secret) = state.secret()
             && self.secrets == Secrets::InMemory
-            && !is_in_memory(&self.directory).map_err(io)?
+            && !is_in_memory(&self.directory, &state.cluster_state.pod.container.mounts)
         {
             // The existing cache may be older than the written revision.
             drop(fs::remove_file(&path));
@@ -215,10 +215,6 @@ fn is_privileged() -> bool {
     users::may_switch().unwrap_or(true)
 }
 
-fn is_in_memory(directory: &Path) -> io::Result<bool> {
-    Ok(statfs(directory)?.f_type == TMPFS)
-}
-
 /// Reads a regular file that only kubesup's user can write, up to the size limit.
 fn read(path: &Path, max_size: u64) -> io::Result<Vec<u8>> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
@@ -247,6 +243,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
     use std::sync::Arc;
 
+    use kubesup_state::pod::mounts::Mounts;
     use kubesup_state::{ClusterState, Inputs, Part, Sensitivity, Sources};
     use serde_json::json;
 
@@ -326,8 +323,8 @@ mod tests {
     fn secrets_are_cached_only_in_memory_by_default() {
         let secret = state(Sensitivity::Secret);
         for (parent, is_memory) in [("/var/tmp", false), ("/dev/shm", true)] {
-            let found = is_in_memory(Path::new(parent)).ok();
-            assert_eq!(found, Some(is_memory), "{parent}");
+            let found = is_in_memory(Path::new(parent), &Mounts::default());
+            assert_eq!(found, is_memory, "{parent}");
             let dir = tempfile::tempdir_in(parent).expect("a directory");
             let mut cache = cache(dir.path());
             cache

@@ -4,6 +4,7 @@
 
 pub(super) mod install;
 mod linking;
+mod secrets;
 mod staging;
 mod startable;
 mod trusted;
@@ -13,13 +14,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use kubesup_lifecycle::Files;
-use kubesup_os::files::{FilesError, Links, Owner, Readers, Secrecy, ServiceFiles};
+use kubesup_os::files::{
+    FilesError, Links, Owner, Readers, Secrecy, ServiceFiles, link_data_directories,
+};
 use kubesup_os::process::{Ids, users};
 use kubesup_render::package::PackageMetadata;
 use kubesup_render::renderer::RenderedConfig;
 use kubesup_service::{DiskError, Write, WriteError, WriteReport};
 use kubesup_settings::Hook;
 use kubesup_settings::Settings;
+use kubesup_settings::paths::DISK;
 use kubesup_state::ServiceFile;
 use tracing::{debug, error, info, warn};
 
@@ -58,6 +62,8 @@ pub(super) struct Disk {
     accepted: Option<Write>,
     /// Whether the program's files are those of a revision that is being checked.
     is_staged_in_place: bool,
+    /// Whether captured output must not be saved. A process can remember a Secret, so this never becomes `false` again.
+    withholds_output: bool,
 }
 
 /// The paths and the user for spawning processes.
@@ -69,6 +75,8 @@ pub(super) struct SpawnContext {
     pub(super) run: Option<PathBuf>,
     /// The user for hooks and the main process. `None` means kubesup's user.
     pub(super) user: Option<Ids>,
+    /// Whether hook logs and the history must not be saved, because they could put a Secret on a disk.
+    pub(super) withholds_output: bool,
 }
 
 /// Service files by name.
@@ -90,6 +98,7 @@ impl Disk {
             svc: self.files.as_ref()?.path(""),
             run: self.run.clone(),
             user: self.user.clone(),
+            withholds_output: self.withholds_output,
         })
     }
 
@@ -187,13 +196,18 @@ impl Disk {
                 Host::Container if !metadata.installed => Readers::All,
                 _ => Readers::Group,
             };
-            let files = ServiceFiles::open_exclusive(paths.svc.clone(), owner, readers)
-                .map_err(|error| vec![DiskError::Files(error.to_string())])?;
+            let failed = |error: FilesError| vec![DiskError::Files(error.to_string())];
+            if paths.root.join(DISK).is_dir() {
+                link_data_directories(&paths.svc, &paths.disk_svc(), owner).map_err(failed)?;
+            }
+            let files =
+                ServiceFiles::open_exclusive(paths.svc.clone(), owner, readers).map_err(failed)?;
             self.files = Some(files.with_modes(settings.file_modes.clone()));
             self.links = Some(self.permitted_links(settings, &paths.svc));
             // Remove staged files left by a crash.
             self.unstage();
         }
+        self.guard_secrets(write).map_err(|error| vec![error])?;
         let errors = self.start_errors(config);
         if errors.is_empty() {
             Ok(())

@@ -62,6 +62,11 @@ impl HistoryWriter {
         self.reading = Blocking::spawn("history", read).with_timeout(LOAD_TIMEOUT);
     }
 
+    /// Ends the saving of the history.
+    pub(super) fn stop(&mut self) {
+        (self.svc, self.next) = (None, None);
+    }
+
     /// Schedules a write if the sequence number has changed.
     pub(super) fn schedule(&mut self, sequence: u64) {
         if self.next.is_none() && sequence != self.written && self.svc.is_some() {

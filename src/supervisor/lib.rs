@@ -10,6 +10,7 @@ mod handle;
 mod history;
 mod inputs;
 mod jobs;
+mod memory;
 mod outputs;
 mod pending_starts;
 mod pod_ip;
@@ -220,6 +221,13 @@ impl Supervisor {
             self.confirmation
                 .follow(&self.service, &self.jobs, self.start);
             self.writer.expire_freshness();
+            if self
+                .writer
+                .spawn_context()
+                .is_some_and(|it| it.withholds_output)
+            {
+                self.history_writer.stop();
+            }
             self.history_writer
                 .schedule(self.service.history().sequence());
         }

@@ -4,6 +4,7 @@ mod endpoints;
 mod formats;
 mod package;
 mod protection;
+mod secrets;
 mod values;
 mod workloads;
 
@@ -64,6 +65,13 @@ fn valid_with(from: &str, to: &str) -> String {
 fn annotated(annotations: &str) -> String {
     let config = "kubesup.dev/config: demo-config";
     valid_with(config, &format!("{config}, {annotations}"))
+}
+
+/// Mounts a volume in memory at kubesup's root, which a Pod needs to render a Secret.
+fn with_memory(manifests: &str) -> String {
+    let volumes = "volumes: [{name: kubesup, emptyDir: {medium: Memory}}]\n      containers:";
+    let mounts = "volumeMounts: [{name: kubesup, mountPath: /kubesup}]";
+    with_field(&manifests.replace("containers:", volumes), mounts)
 }
 
 /// Adds a field to the container.

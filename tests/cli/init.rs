@@ -1,6 +1,7 @@
 //! Tests `kubesup init` without a cluster. `tests/node/readme/project.sh` deploys its project.
 #![expect(clippy::disallowed_methods, reason = "bash is a child of the test")]
 
+mod components;
 mod file;
 mod image;
 mod kind;

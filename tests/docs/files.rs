@@ -105,7 +105,10 @@ fn annotation_export_and_template_snippets_work_together() {
     }
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web-0", "annotations": annotations},
-        "spec": {"containers": [{"name": "web", "image": "web"}]},
+        "spec": {
+            "containers": [{"name": "web", "image": "web", "volumeMounts": [{"name": "kubesup", "mountPath": "/kubesup"}]}],
+            "volumes": [{"name": "kubesup", "emptyDir": {"medium": "Memory"}}],
+        },
     });
     assert_accepted(&namespace, "-", &pod.to_string(), "the Pod");
     let template: String = files(BlockKind::Template)

@@ -61,6 +61,20 @@ each_pod() { k get pods "${@:2}" -o "jsonpath={range .items[*]}$1{'\n'}{end}"; }
 # Prints the UID and the restart count of each Pod. The output changes if a Pod is replaced or its container restarts.
 containers() { each_pod '{.metadata.uid} {.status.containerStatuses[0].restartCount}' "$@"; } # [FLAG...]
 
+# Kills the API server, and waits until it is down.
+stop_api_server() {
+  local server
+  server=$(pgrep -x kube-apiserver)
+  mapfile -d '' -t api_server_command <"/proc/$server/cmdline"
+  kill -KILL "$server"
+  await "the API server is down" 10 '! k get --raw /livez --request-timeout=2s'
+}
+# Starts the API server after `stop_api_server`, and waits until it is ready.
+start_api_server() {
+  "${api_server_command[@]}" >>"$NODE_WORK/logs/kube-apiserver.log" 2>&1 &
+  await "the API server is ready again" 90 'k get --raw /readyz'
+}
+
 # Creates the network namespace "client" on the bridge, from which clients connect as a Pod does. The bridge exists
 # after the first Pod has started.
 create_client_network() {

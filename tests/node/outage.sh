@@ -31,10 +31,7 @@ await "the edit is cached" 15 'grep -q "Before the outage" "$cache"'
 # kubesup rolls an edit back if the container is killed within the stability window.
 await "the edit is stable" 30 '[ ! -e "${cache%/*}/handover" ]'
 
-server=$(pgrep -x kube-apiserver)
-mapfile -d '' -t server_command <"/proc/$server/cmdline"
-kill -KILL "$server"
-await "the API server is down" 10 '! k get --raw /livez --request-timeout=2s'
+stop_api_server
 started=$(date +%s%N)
 kill -KILL "$process"
 await "the container has exited" 10 '! kill -0 "$process"'
@@ -43,8 +40,7 @@ elapsed_ms=$((($(date +%s%N) - started) / 1000000))
 await "demo-0 serves the cached configuration" 5 'serves "Before the outage"'
 [[ $(get "9631/readyz?verbose") == *"using the cached state from"* ]] || fail "/readyz does not report the cached state"
 
-"${server_command[@]}" >>"$NODE_WORK/logs/kube-apiserver.log" 2>&1 &
-await "the API server is ready again" 90 'k get --raw /readyz'
+start_api_server
 await "the watches of demo-0 recover" 60 'get "9631/readyz?verbose" | grep -qF "[+]watches ok"'
 edit "After the outage"
 await "the edit is served after the outage" 10 'serves "After the outage"'

@@ -57,7 +57,7 @@ pub fn chart() -> &'static [Value] {
     CHARTED.get_or_init(|| render_chart(&[]).expect("the chart renders"))
 }
 
-fn find_object<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
+pub fn find_object<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
     objects
         .iter()
         .find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
@@ -158,11 +158,11 @@ fn network_policy_restricts_only_kubesup_port() {
     for objects in [overlay(), chart()] {
         let policy = find_object(objects, "NetworkPolicy", "shop-kubesup");
         assert_eq!(
-            policy["spec"]["ingress"],
-            json!([
-                {"from": [{"podSelector": {}}], "ports": [{"protocol": "TCP", "port": 9631}]},
-                {"ports": [{"protocol": "TCP", "port": "http"}]},
-            ])
+            policy["spec"]["ingress"].as_array().expect("rules")[..2],
+            [
+                json!({"from": [{"podSelector": {}}], "ports": [{"protocol": "TCP", "port": 9631}]}),
+                json!({"ports": [{"protocol": "TCP", "port": "http"}]}),
+            ]
         );
         assert_eq!(policy["spec"]["policyTypes"], json!(["Ingress"]));
         let pod = &find_object(objects, "StatefulSet", "shop-web")["spec"]["template"]["spec"];
@@ -228,22 +228,52 @@ fn api_server_accepts_overlay() {
     assert_eq!(printed.lines().count(), overlay().len(), "{printed}");
 }
 
+/// Removes the parts with which the chart limits a cluster-scoped object to its release and namespace.
+fn without_release_scope(object: Value) -> Value {
+    let text = object
+        .to_string()
+        .replace("default-shop-kubesup", "shop-kubesup");
+    let mut object: Value = serde_json::from_str(&text).expect("valid JSON");
+    if object["kind"] == "ValidatingAdmissionPolicy" {
+        let conditions = object["spec"]["matchConditions"].as_array_mut();
+        let last = conditions.and_then(Vec::pop).expect("a condition");
+        assert_eq!(last["name"], "own-release");
+    } else if object["kind"] == "ValidatingAdmissionPolicyBinding" {
+        let spec = object["spec"].as_object_mut().expect("a map");
+        spec.remove("matchResources").expect("a namespace selector");
+    }
+    object
+}
+
 #[test]
 #[ignore = "needs kubectl and helm: run make test"]
 fn chart_and_kustomize_render_same_objects() {
-    static WITHOUT_NAMESPACE_PREFIX: OnceLock<Vec<Value>> = OnceLock::new();
+    static WITHOUT_RELEASE_SCOPE: OnceLock<Vec<Value>> = OnceLock::new();
+    static WITHOUT_PROJECT_PORTS: OnceLock<Vec<Value>> = OnceLock::new();
     let sorted = |objects: &'static [Value]| -> BTreeMap<String, &'static Value> {
         let key = |object: &Value| format!("{} {}", object["kind"], object["metadata"]["name"]);
         objects.iter().map(|object| (key(object), object)).collect()
     };
-    // Several namespaces can use the same release name, so the chart prefixes cluster-scoped objects with the
-    // namespace.
-    let chart = WITHOUT_NAMESPACE_PREFIX.get_or_init(|| {
-        let text = Value::from(chart().to_vec()).to_string();
-        serde_json::from_str(&text.replace("default-shop-kubesup", "shop-kubesup"))
-            .expect("valid JSON")
+    // Only the chart has a gate, and hides the token of an account that it has named itself.
+    let chart = WITHOUT_RELEASE_SCOPE.get_or_init(|| {
+        let values = "--set=gate=false,workload.pod.serviceAccountName=shop-kubesup";
+        let objects = render_chart(&[values]).expect("the chart renders");
+        objects.into_iter().map(without_release_scope).collect()
     });
-    let (chart, overlay) = (sorted(chart), sorted(overlay()));
+    let overlay = WITHOUT_PROJECT_PORTS.get_or_init(|| {
+        let mut objects = overlay().to_vec();
+        for policy in objects
+            .iter_mut()
+            .filter(|it| it["kind"] == "NetworkPolicy")
+        {
+            policy["spec"]["ingress"]
+                .as_array_mut()
+                .expect("rules")
+                .pop();
+        }
+        objects
+    });
+    let (chart, overlay) = (sorted(chart), sorted(overlay));
     assert_eq!(
         chart.keys().collect::<Vec<_>>(),
         overlay.keys().collect::<Vec<_>>()
@@ -283,7 +313,12 @@ fn chart_without_components_leaves_workload_unmodified() {
 }
 
 /// Renders the chart with only an image and these values.
-fn render_minimal_chart(values: &Value) -> Vec<Value> {
+pub fn render_minimal_chart(values: &Value) -> Vec<Value> {
+    try_minimal_chart(values).expect("the chart renders")
+}
+
+/// Like [`render_minimal_chart`], but returns Helm's error.
+pub fn try_minimal_chart(values: &Value) -> Result<Vec<Value>, String> {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("values.json");
     std::fs::write(&path, values.to_string()).expect("a file");
@@ -295,7 +330,7 @@ fn render_minimal_chart(values: &Value) -> Vec<Value> {
         "--set=workload.image=app",
         &format!("--values={}", path.display()),
     ]);
-    objects(&text.expect("the chart renders"))
+    text.map(|text| objects(&text))
 }
 
 #[test]
@@ -358,12 +393,16 @@ fn chart_treats_null_workload_maps_as_empty() {
 fn restricted_chart_mounts_root_once_without_init_container() {
     let mount = json!({"name": "own", "mountPath": "/kubesup"});
     let own = json!({"container": {"volumeMounts": [mount]}, "pod": {"volumes": [{"name": "own", "emptyDir": {}}]}});
-    for (workload, name) in [(json!({}), "kubesup"), (own, "own")] {
+    let added = (
+        json!([{"name": "kubesup", "emptyDir": {"medium": "Memory"}}, {"name": "kubesup-disk", "emptyDir": {}}]),
+        json!([{"name": "kubesup", "mountPath": "/kubesup"}, {"name": "kubesup-disk", "mountPath": "/kubesup/disk"}]),
+    );
+    let kept = (own["pod"]["volumes"].clone(), json!([mount]));
+    for (workload, (volumes, mounts)) in [(json!({}), added), (own, kept)] {
         let values = json!({"components": {"initContainer": false}, "workload": workload});
         let objects = render_minimal_chart(&values);
         let pod = &find_object(&objects, "StatefulSet", "shop-main")["spec"]["template"]["spec"];
-        assert_eq!(pod["volumes"], json!([{"name": name, "emptyDir": {}}]));
-        let mounts = json!([{"name": name, "mountPath": "/kubesup"}]);
+        assert_eq!(pod["volumes"], volumes);
         assert_eq!(pod["containers"][0]["volumeMounts"], mounts);
     }
 }
@@ -557,16 +596,10 @@ fn rollout_state_survives_apply_and_helm_upgrade() {
                 &format!("--kubeconfig={}", kubeconfig.display()),
                 &format!("--namespace={}", namespace.name),
                 &format!("--set-string=workload.image=web,config.release={release}"),
+                // No kubelet runs the gate.
+                "--no-hooks",
             ])
             .expect("upgraded");
-            // The release's policy would otherwise also apply to the other tests.
-            let policy = format!("{}-shop-kubesup-rollout", namespace.name);
-            in_namespace(
-                namespace,
-                &["delete", "validatingadmissionpolicybinding", &policy],
-                "",
-            )
-            .expect("deleted");
         },
     );
 }
@@ -672,7 +705,9 @@ fn init_container_keeps_command_of_any_container() {
     let assert_supervised = |container: &Value| {
         assert_eq!(container["name"], "nginx", "{container}");
         assert_eq!(container["command"], expected, "{container}");
-        assert_eq!(container["volumeMounts"][0]["name"], "kubesup");
+        let root = json!({"name": "kubesup", "mountPath": "/kubesup"});
+        let mounts = container["volumeMounts"].as_array().expect("mounts");
+        assert!(mounts.contains(&root), "{container}");
         assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], true);
     };
     let nginx = json!({"name": "nginx", "image": "nginx", "command": ["/entrypoint.sh", "nginx"]});

@@ -7,3 +7,4 @@ mod private_output;
 mod private_settings;
 mod restart;
 mod secrecy;
+mod secret_storage;

@@ -3,7 +3,9 @@
 # contain the program's full command line, for example args: [nginx, -g, "daemon off;"]. To select another container by
 # name, first list a component that patches it, because kustomize moves a patched container to the first position.
 #
-# The container mounts the binary read-only, so that the program cannot replace it.
+# The container mounts the binary read-only, so that the program cannot replace it. kubesup's files can contain Secrets,
+# so they are in memory, and the program's data/ and var/ are on the volume kubesup-disk. The component tells Cluster
+# Autoscaler that its two disk volumes are safe to evict. To list more volumes, set that annotation in a later patch.
 #
 #   resources: [<base>, <your workload>]
 #   components: [<this directory>]
@@ -24,6 +26,9 @@ patches:
       metadata: {name: any}
       spec:
         template:
+          metadata:
+            annotations:
+              cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: kubesup-binary,kubesup-disk
           spec:
             enableServiceLinks: false
             initContainers:
@@ -41,8 +46,10 @@ patches:
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
+                  - {name: kubesup-disk, mountPath: /kubesup/disk}
             volumes:
-              - {name: kubesup, emptyDir: {}}
+              - {name: kubesup, emptyDir: {medium: Memory}}
+              - {name: kubesup-disk, emptyDir: {}}
               - {name: kubesup-binary, emptyDir: {}}
   - target: {kind: Deployment}
     patch: |-
@@ -51,6 +58,9 @@ patches:
       metadata: {name: any}
       spec:
         template:
+          metadata:
+            annotations:
+              cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: kubesup-binary,kubesup-disk
           spec:
             enableServiceLinks: false
             initContainers:
@@ -68,8 +78,10 @@ patches:
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
+                  - {name: kubesup-disk, mountPath: /kubesup/disk}
             volumes:
-              - {name: kubesup, emptyDir: {}}
+              - {name: kubesup, emptyDir: {medium: Memory}}
+              - {name: kubesup-disk, emptyDir: {}}
               - {name: kubesup-binary, emptyDir: {}}
   - target: {kind: DaemonSet}
     patch: |-
@@ -78,6 +90,9 @@ patches:
       metadata: {name: any}
       spec:
         template:
+          metadata:
+            annotations:
+              cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: kubesup-binary,kubesup-disk
           spec:
             enableServiceLinks: false
             initContainers:
@@ -95,8 +110,10 @@ patches:
                 volumeMounts:
                   - {name: kubesup, mountPath: /kubesup}
                   - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
+                  - {name: kubesup-disk, mountPath: /kubesup/disk}
             volumes:
-              - {name: kubesup, emptyDir: {}}
+              - {name: kubesup, emptyDir: {medium: Memory}}
+              - {name: kubesup-disk, emptyDir: {}}
               - {name: kubesup-binary, emptyDir: {}}
   - target: {kind: StatefulSet|Deployment|DaemonSet}
     patch: |-

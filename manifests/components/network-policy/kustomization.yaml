@@ -1,5 +1,6 @@
-# Blocks all ingress except to the program's port and, from the same namespace, to the kubesup HTTP API. Name the
-# program's container port `http`, or patch the list of ports:
+# Blocks all ingress except to the program's ports and, from the same namespace, to the kubesup HTTP API. The policy
+# selects Pods with the kubesup.dev/supervised label, and admits clients to the first eight TCP ports and the first eight
+# UDP ports of a project. Otherwise, name the program's container port `http`, or patch the list of ports:
 #
 #   resources: [<base>]
 #   components: [<this directory>]

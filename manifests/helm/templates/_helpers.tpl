@@ -43,3 +43,39 @@
 {{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{/* Returns the name of the Pods' service account. */}}
+{{- define "kubesup.serviceAccount" -}}
+{{- default (printf "%s-kubesup" .Release.Name) (get (default dict .Values.workload.pod) "serviceAccountName") -}}
+{{- end -}}
+
+{{/* Returns the volumes and the mounts with which only kubesup can read the token, as in a project. */}}
+{{- define "kubesup.privateToken" -}}
+containers:
+  - name: kubesup-target
+    volumeMounts:
+      - {name: kubesup-token, mountPath: /kubesup-token, readOnly: true}
+      - {name: kubesup-service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+volumes:
+  - name: kubesup-token
+    projected:
+      sources:
+        - serviceAccountToken: {path: token, expirationSeconds: 3607}
+  - name: kubesup-service-account
+    projected:
+      sources:
+        - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+        - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+{{- end -}}
+
+{{/* Returns the volumes and the mounts of kubesup's root directory, for an image that includes kubesup. */}}
+{{- define "kubesup.rootVolumes" -}}
+containers:
+  - name: kubesup-target
+    volumeMounts:
+      - {name: kubesup, mountPath: /kubesup}
+      - {name: kubesup-disk, mountPath: /kubesup/disk}
+volumes:
+  - {name: kubesup, emptyDir: {medium: Memory}}
+  - {name: kubesup-disk, emptyDir: {}}
+{{- end -}}

@@ -1,4 +1,5 @@
-{{- if .Values.gate }}
+{{- $isDefault := and (kindIs "invalid" .Values.gate) .Values.components.rollout .Values.components.initContainer }}
+{{- if or .Values.gate $isDefault }}
 {{- if not .Values.components.rollout }}{{ fail "gate: the Job waits for a canary rollout: set components.rollout to true" }}{{ end }}
 {{- $workload := printf "%s-%s" .Release.Name .Values.workload.name }}
 # The Job that `kubesup rbac --gate` prints. It fails the release if the rollout of an edit fails.
@@ -7,7 +8,7 @@ kind: Job
 metadata:
   name: {{ trunc 55 $workload | trimSuffix "-" }}-kubesup
   annotations:
-    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook: {{ ternary "post-upgrade" "post-install,post-upgrade" $isDefault }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     kustomize.toolkit.fluxcd.io/force: enabled
 spec:
@@ -16,10 +17,14 @@ spec:
       - {action: FailJob, onExitCodes: {operator: In, values: [1, 2, 3]}}
   ttlSecondsAfterFinished: 86400
   template:
+    # The Job would never end with the sidecar of a service mesh.
+    metadata:
+      labels: {sidecar.istio.io/inject: "false"}
+      annotations: {linkerd.io/inject: disabled}
     spec:
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
-      serviceAccountName: {{ default (printf "%s-kubesup" .Release.Name) (get (default dict .Values.workload.pod) "serviceAccountName") }}
+      serviceAccountName: {{ include "kubesup.serviceAccount" . }}
       automountServiceAccountToken: true
       {{- with pick (default dict .Values.workload.pod) "imagePullSecrets" "nodeSelector" "tolerations" }}
       {{- toYaml . | nindent 6 }}
@@ -28,7 +33,7 @@ spec:
         - name: gate
           image: {{ .Values.kubesup.image }}
           imagePullPolicy: IfNotPresent
-          args: [rollout, status, "{{ lower .Values.workload.kind }}/{{ $workload }}", --wait, --timeout=15m]
+          args: [rollout, status, "{{ lower .Values.workload.kind }}/{{ $workload }}", --wait, --timeout=15m{{ if $isDefault }}, --allow-unconfirmed{{ end }}]
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             requests: {cpu: 50m, memory: 32Mi}

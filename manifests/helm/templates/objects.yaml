@@ -55,12 +55,19 @@
 {{- $_ := set $supervisorRule "from" (append $supervisorRule.from $prometheus) }}
 {{- end }}
 {{- end }}
-{{- /* The second rule lists the program's ports. Remove the rule if the list is empty, because it would allow all ports. */}}
+{{- /* The second rule lists the program's ports. Remove the rule if the list is empty, because it would allow all ports.
+       The third rule is for projects. */}}
 {{- $_ := set (index $object.spec.ingress 1) "ports" $programPorts }}
-{{- if not $programPorts }}{{ $_ := set $object.spec "ingress" (slice $object.spec.ingress 0 1) }}{{ end }}
+{{- $_ := set $object.spec "ingress" (slice $object.spec.ingress 0 (ternary 1 2 (empty $programPorts))) }}
 {{- else if eq $object.kind "PodDisruptionBudget" }}
 {{- $_ := merge $object.spec.selector.matchLabels $label }}
+{{- else if eq $object.kind "ValidatingAdmissionPolicy" }}
+{{- /* The policy covers only this release, because another release can have another version of kubesup. */}}
+{{- $accounts := list (printf "%s-kubesup" $.Release.Name) (include "kubesup.serviceAccount" $) | uniq }}
+{{- $own := ternary (printf "params.metadata.name in %s" (toJson $accounts)) (printf "request.?name.orValue('').startsWith('%s')" $rolloutState) (hasKey $object.spec "paramKind") }}
+{{- $_ := set $object.spec "matchConditions" (append $object.spec.matchConditions (dict "name" "own-release" "expression" $own)) }}
 {{- else if eq $object.kind "ValidatingAdmissionPolicyBinding" }}
+{{- $_ := set $object.spec "matchResources" (dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" $.Release.Namespace))) }}
 {{- $_ := set $object.spec "policyName" (printf "%s-%s" $release $object.spec.policyName) }}
 {{- else if and (eq $object.kind "ConfigMap") (eq $directory "rollout") }}
 {{- $_ := set $object.metadata "name" $rolloutState }}

@@ -24,8 +24,9 @@
 {{- $kustomization := fromYaml ($.Files.Get (printf "files/%s/kustomization.yaml" (kebabcase $component))) }}
 {{- range $kustomization.patches }}
 {{- if eq .target.kind $w.kind }}
-{{- $patch := (fromYaml .patch).spec.template.spec }}
-{{- include "kubesup.patchPod" (dict "pod" $pod "patch" $patch) }}
+{{- $patch := (fromYaml .patch).spec.template }}
+{{- include "kubesup.patchPod" (dict "pod" $pod "patch" $patch.spec) }}
+{{- $_ := merge $annotations (default dict ($patch.metadata).annotations) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -37,17 +38,32 @@
 {{- if and .Values.components.rollout (not .Values.components.restricted) (not (or $own.runAsNonRoot $own.runAsUser (hasKey $context "fsGroup"))) }}
 {{- $_ := set $pod "securityContext" (set $context "fsGroup" 9631) }}
 {{- end }}
-{{- /* With a read-only root filesystem, kubesup needs a volume for its files. */}}
-{{- $needsVolume := .Values.components.restricted }}
+{{- /* Hide the token from a program that does not run as root, unless the values choose an account or mount its token. */}}
+{{- $hidesToken := and .Values.components.initContainer (or $own.runAsNonRoot $own.runAsUser) (eq (toString $own.allowPrivilegeEscalation) "false") (not ($w.pod).serviceAccountName) (not $pod.automountServiceAccountToken) }}
+{{- range $container.volumeMounts }}
+{{- if hasSuffix "/run/secrets/kubernetes.io/serviceaccount" (clean .mountPath) }}{{ $hidesToken = false }}{{ end }}
+{{- end }}
+{{- if $hidesToken }}
+{{- if not (hasKey $pod "automountServiceAccountToken") }}{{ include "kubesup.validateHiddenToken" . }}{{ end }}
+{{- include "kubesup.patchPod" (dict "pod" $pod "patch" (fromYaml (include "kubesup.privateToken" .))) }}
+{{- end }}
+{{- /* kubesup needs a volume for its files if the root filesystem is read-only, or if they contain a Secret. */}}
+{{- $needsVolume := or .Values.components.restricted (include "kubesup.writesSecret" (dict "annotations" $w.annotations "container" $container)) }}
 {{- range $container.volumeMounts }}
 {{- if or (eq .name "kubesup") (eq (clean .mountPath) "/kubesup") }}{{ $needsVolume = false }}{{ end }}
 {{- end }}
 {{- if $needsVolume }}
-{{- $_ := set $container "volumeMounts" (append (default list $container.volumeMounts) (dict "name" "kubesup" "mountPath" "/kubesup")) }}
-{{- $_ := set $pod "volumes" (append (default list $pod.volumes) (dict "name" "kubesup" "emptyDir" dict)) }}
+{{- include "kubesup.patchPod" (dict "pod" $pod "patch" (fromYaml (include "kubesup.rootVolumes" .))) }}
+{{- $_ := set $annotations "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "kubesup-disk" }}
+{{- end }}
+{{- /* A volume from the values replaces the chart's volume for the program's data. */}}
+{{- range ($w.container).volumeMounts }}
+{{- if eq (clean .mountPath) "/kubesup/disk" }}
+{{- $_ := set $container "volumeMounts" (without $container.volumeMounts (dict "name" "kubesup-disk" "mountPath" "/kubesup/disk")) }}
+{{- end }}
 {{- end }}
 {{- range $pod.initContainers }}
-{{- if eq .name "kubesup-install" }}{{ $_ := set . "image" $.Values.kubesup.image }}{{ end }}
+{{- if eq .name "kubesup-install" }}{{ include "kubesup.validateImage" $ }}{{ $_ := set . "image" $.Values.kubesup.image }}{{ end }}
 {{- end }}
 {{- $spec := dict "selector" (dict "matchLabels" (deepCopy $labels)) "template" (dict "metadata" (dict "labels" $labels "annotations" (mergeOverwrite $annotations (default dict $w.annotations))) "spec" $pod) }}
 {{- if ne $w.kind "DaemonSet" }}{{ $_ := set $spec "replicas" $w.replicas }}{{ end }}
@@ -59,6 +75,8 @@
 {{- $spec = mergeOverwrite $spec (default dict $w.spec) }}
 {{- /* A null value removes a field. */}}
 {{- range $key, $value := $spec }}{{ if kindIs "invalid" $value }}{{ $_ := unset $spec $key }}{{ end }}{{ end }}
+{{- include "kubesup.validateAnnotations" $spec.template }}
+{{- include "kubesup.validateSecretStorage" $spec.template }}
 apiVersion: apps/v1
 kind: {{ $w.kind }}
 metadata:

@@ -33,6 +33,11 @@ pub fn gate(kind: &str, pod: &PodSpec, subject: &Subject, image: &str) -> String
             // Helm keeps a failed hook, even after an uninstallation. Its log explains the failure.
             "ttlSecondsAfterFinished": 86400,
             "template": {
+                // The Job would never end with the sidecar of a service mesh.
+                "metadata": {
+                    "labels": {"sidecar.istio.io/inject": "false"},
+                    "annotations": {"linkerd.io/inject": "disabled"},
+                },
                 "spec": {
                     "restartPolicy": "Never",
                     // As PID 1, the command ignores SIGTERM.

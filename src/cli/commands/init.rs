@@ -244,6 +244,7 @@ fn context(
             "target": scalar(&format!("/copy{path}")),
         })).collect::<Vec<_>>(),
         "ports": ports,
+        "container_ports": container.named_ports().map(|(name, port)| json!({"name": name, "port": port})).collect::<Vec<_>>(),
         "health_port": health_port,
         "health_check": setting(&health_check, "exec:"),
         "is_port_check": arguments.health_check.is_none() && health_port.is_some(),

@@ -83,7 +83,13 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
     let group = SelectedGroup::new(arguments, process_env).await?;
     let done = match arguments.action {
         Action::Status(output) => Box::pin(status(&group, output)).await,
-        Action::Wait(timeout) => Box::pin(wait(&group, started, timeout)).await,
+        Action::Wait {
+            timeout,
+            allows_unconfirmed,
+        } => match Box::pin(wait(&group, started, timeout)).await {
+            Ok(EXIT_UNCONFIRMED) if allows_unconfirmed => Ok(0),
+            result => result,
+        },
         Action::Retry => change(&group, RolloutState::retry, "retrying").await,
         Action::Promote => change(&group, RolloutState::promote, "promoted").await,
     };

@@ -24,8 +24,9 @@ pub enum LogAccess {
 
 /// Maximum size of a hook log file, in bytes.
 ///
-/// At the limit, the file is rotated to `NAME.1`, which replaces the previous `NAME.1`.
-const MAX_LOG_BYTES: u64 = 16 * 1024 * 1024;
+/// The file usually counts toward the container's memory. At the limit, it is rotated to `NAME.1`, which replaces the
+/// previous `NAME.1`.
+const MAX_LOG_BYTES: u64 = 1024 * 1024;
 
 /// An open log file.
 #[derive(Debug)]

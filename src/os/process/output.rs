@@ -28,8 +28,8 @@ pub enum OutputMode {
         stdout: PathBuf,
         /// The file for stderr.
         stderr: PathBuf,
-        /// The read permissions of the files.
-        access: LogAccess,
+        /// The read permissions of the files, or `None` if no files may be written.
+        access: Option<LogAccess>,
         /// When output is also forwarded to kubesup's stdout and stderr.
         forwarding: Forwarding,
     },
@@ -65,7 +65,7 @@ pub(super) fn copiers(
             access,
             forwarding,
         } => {
-            let open = |path: &PathBuf| LogWriter::start(path, *access);
+            let open = |path: &PathBuf| LogWriter::start(path, (*access)?);
             let backpressure = match forwarding {
                 Forwarding::Immediate => Backpressure::Short,
                 Forwarding::Deferred => Backpressure::None,

@@ -64,7 +64,7 @@ pub fn command(program: &str, args: &[&str]) -> ProcessSpec {
         output: OutputMode::Logged {
             stdout: "/dev/null".into(),
             stderr: "/dev/null".into(),
-            access: LogAccess::All,
+            access: Some(LogAccess::All),
             forwarding: Forwarding::Immediate,
         },
         format: Format::Plain,

@@ -175,7 +175,7 @@ fn reads_both_streams_with_five_megabyte_line() {
         noisy.output = OutputMode::Logged {
             stdout: stdout.clone(),
             stderr: stderr.clone(),
-            access: LogAccess::All,
+            access: Some(LogAccess::All),
             forwarding: Forwarding::Immediate,
         };
         // The output also goes to the test's stderr, which the harness discards.

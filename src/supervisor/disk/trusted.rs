@@ -4,6 +4,7 @@ use std::fs;
 
 use kubesup_os::files::trust::Trusted;
 use kubesup_service::{DiskError, Write};
+use kubesup_settings::paths::DISK;
 use kubesup_settings::{Credentials, TerminationLog};
 use tracing::info;
 
@@ -48,11 +49,15 @@ impl Disk {
     /// Returns the trusted paths. Each directory of kubesup precedes the paths that it can contain.
     fn trusted(&self, write: &Write) -> impl Iterator<Item = Trusted> {
         let (settings, paths) = (&write.settings, &write.paths);
-        let layout = [
+        let mut layout = vec![
             paths.root.clone(),
             paths.root.join("svc"),
             paths.svc.clone(),
         ];
+        let disk = paths.root.join(DISK);
+        if disk.is_dir() {
+            layout.extend([disk.clone(), disk.join("svc"), paths.disk_svc()]);
+        }
         let mut trees = vec![paths.root.join("user")];
         for entry in fs::read_dir(&paths.svc).into_iter().flatten().flatten() {
             if !PROGRAM_DIRECTORIES

@@ -92,7 +92,7 @@ impl Jobs {
             output: OutputMode::Logged {
                 stdout: log("stdout"),
                 stderr: log("stderr"),
-                access: log_access(&config.secret_paths, &config.environment),
+                access: log_access(context, &config.secret_paths, &config.environment),
                 forwarding: Forwarding::Deferred,
             },
             format: format(Hook::Check, &write.settings),

@@ -49,12 +49,13 @@ impl Jobs {
         let stop_reason =
             (job == Hook::PreStop).then(|| (STOP_REASON.into(), service.stop_reason().into()));
         let service = service.current()?;
+        let context = context?;
         let SpawnContext {
             svc,
             run: copy,
             user,
             ..
-        } = context?;
+        } = context;
         let run = service.package.run()?;
         let from_objects = self
             .run_environment
@@ -94,7 +95,7 @@ impl Jobs {
                 _ => OutputMode::Logged {
                     stdout: log("stdout"),
                     stderr: log("stderr"),
-                    access: log_access(&service.secret_paths, from_objects),
+                    access: log_access(context, &service.secret_paths, from_objects),
                     forwarding: if LogFilter::applies_to(job) {
                         Forwarding::Deferred
                     } else {
@@ -157,12 +158,18 @@ pub(super) fn removed(from_objects: &Environment) -> Vec<OsString> {
 }
 
 /// Returns the permissions of hook logs, which are restricted if the configuration or the environment contains Secret
-/// values.
-pub(super) fn log_access(secret_paths: &SecretPaths, from_objects: &Environment) -> LogAccess {
-    if secret_paths.is_empty() && !from_objects.has_secrets() {
-        LogAccess::All
+/// values. Returns `None` if no logs may be written.
+pub(super) fn log_access(
+    context: &SpawnContext,
+    secret_paths: &SecretPaths,
+    from_objects: &Environment,
+) -> Option<LogAccess> {
+    if context.withholds_output {
+        None
+    } else if secret_paths.is_empty() && !from_objects.has_secrets() {
+        Some(LogAccess::All)
     } else {
-        LogAccess::Restricted
+        Some(LogAccess::Restricted)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests the findings for a package and for the ConfigMaps that override its files.
 
-use super::{GOOD, annotated, check, check_in, findings, findings_in, with_field};
+use super::{GOOD, annotated, check, check_in, findings, findings_in, with_field, with_memory};
 use crate::support::kubesup::{command, command_with_stdin};
 use crate::support::package::{TestDir, demo_package};
 use crate::support::repository;
@@ -76,7 +76,11 @@ fn tested_or_unresolved_value_passes_strict_check() {
         (value_from, "{{kube.env.B}}", 1),
         (env_from, "{{kube.env.B}}", 0),
     ] {
-        let dir = package(&with_field(GOOD, field), "config/app.conf", text);
+        let dir = package(
+            &with_memory(&with_field(GOOD, field)),
+            "config/app.conf",
+            text,
+        );
         let outcome = check_in(&dir, &["--strict"]);
         assert_eq!(outcome.code, Some(code), "{text}: {outcome:?}");
     }

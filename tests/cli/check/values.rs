@@ -1,12 +1,12 @@
 //! Tests the findings for keys that nothing reads, and for Secrets that are not in the manifests.
 
-use super::{GOOD, annotated, check_in, findings_in};
+use super::{GOOD, annotated, check_in, findings_in, with_memory};
 use crate::support::kubesup::command;
 use crate::support::package::{TestDir, demo_package};
 
 /// Returns the demo package with these manifests, one more template, and these values in `demo-config`.
 fn project(manifests: &str, template: &str, values: &str) -> TestDir {
-    let dir = demo_package();
+    let (dir, manifests) = (demo_package(), with_memory(manifests));
     dir.write(
         "all.yaml",
         &format!("{manifests}data: {{values.toml: {values:?}}}\n"),

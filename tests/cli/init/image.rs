@@ -138,7 +138,7 @@ fn user_determines_security_context_and_token() {
         let printed = &project.output;
         assert_eq!(printed.contains("The program starts as root"), is_root);
         assert_eq!(
-            printed.contains("The program can read the Pods' token"),
+            printed.contains("The program cannot read the Pods' token"),
             !is_root
         );
         assert_eq!(pod["seccompProfile"]["type"], "RuntimeDefault");
@@ -152,6 +152,7 @@ fn user_determines_security_context_and_token() {
             is_root,
             "{user} {flag}"
         );
+        assert_eq!(output.contains("mountPath: /kubesup-token"), !is_root);
     }
 }
 

@@ -52,11 +52,13 @@ spec:
           livenessProbe: {httpGet: {path: /livez, port: 9631}}
           volumeMounts:
             - {name: kubesup, mountPath: /kubesup}
-            - {name: data, mountPath: /hab/svc/database/data}
+            - {name: services, mountPath: /hab/svc}
+            - {name: disk, mountPath: /hab/disk}
             - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
         - {name: kubesup, emptyDir: {medium: Memory}}
-        - {name: data, emptyDir: {}}
+        - {name: services, emptyDir: {medium: Memory}}
+        - {name: disk, emptyDir: {}}
         - name: token   # only root can read it, so the program cannot forge the configuration of new Pods
           projected:
             defaultMode: 0400

@@ -44,6 +44,7 @@ store_certificate() {
 add_tls_server() { # FILE
   block "$certificate" nginx 1 >>"$1"
   echo "    $(quoted "$certificate" '- {name: https')" >>web/service.yaml
+  quoted "$certificate" '- {name: program-tcp-2' | insert_after web/deployment.yaml 'name: program-tcp-1' '            '
 }
 add_certificate() {
   store_certificate
@@ -58,7 +59,7 @@ serves_tls() { [ "$(curl -fsS --max-time 5 --noproxy web --cacert tls.crt --reso
 remove_kubesup_from_project() { # SECTION [MOUNT VOLUME], to keep in addition
   local fields
   fields=$(block "$1" yaml 2 | sed "s/^volumes:/      ${2:-}\n&\n  ${3:-}/" | sed 's/^/      /')
-  sed -i '/kubesup.dev\//d; /serviceAccountName:/d; /^ *command:/d; s/ args:$/ command:/
+  sed -i '/kubesup.dev\//d; /name: supervisor/d; /serviceAccountName:/d; /^ *command:/d; s/ args:$/ command:/
     /initContainers:/,/ containers:/{/ containers:/!d}
     / env:/,/secretKeyRef/d
     /readinessProbe:/,/securityContext:/{/securityContext:/!d}

@@ -100,7 +100,7 @@ def read_token(trial: PlainChart) -> None:
 
 
 def forge_and_recover(trial: Project) -> None:
-    """The program gives all new Pods its own value or file. The user then follows the recovery steps."""
+    """A holder of the token gives all new Pods its own value or file. The user then follows the recovery steps."""
     trial.create()
     trial.apply(FIRST)
     trial.expect_success(FIRST)
@@ -134,8 +134,8 @@ def forge_and_recover(trial: Project) -> None:
 
 
 def token_of(trial: Deployment, pod: Pod) -> str:
-    """Returns the token as the program reads it."""
+    """Returns the token as a compromised node reads it, whose processes are outside the program's Landlock rules."""
     worker = trial.await_worker(pod)
-    status, token, errors = trial.run_as(worker, "/bin/cat", TOKEN)
-    trial.expect(status == 0, f"the program can read the token: {errors}")
+    status, token, errors = trial.run_as(worker, "/bin/cat", "/kubesup-token/token")
+    trial.expect(status == 0, f"the node can read the token: {errors}")
     return token

@@ -46,6 +46,7 @@ pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
         if let Some(settings) = &user.resolved.settings {
             let subject = &user.subject;
             findings.extend(kubesup_check::workload_role(subject, settings, &manifests));
+            findings.extend(kubesup_check::hidden_token(subject, &manifests));
             findings.extend(kubesup_check::large_group_role(
                 subject, settings, &manifests,
             ));

@@ -5,8 +5,11 @@ use kubesup_settings::{Reconfigure, signal};
 use serde::Serialize;
 
 use super::Warning;
-use super::arguments::{Arguments, Port, parse_port};
+use super::arguments::{Arguments, Port, Protocol, parse_port};
 use super::image::Config;
+
+/// The number of ports of each protocol that `manifests/components/network-policy` lists for a project.
+const MAX_ADMITTED_PORTS: usize = 8;
 
 /// The kind of user that runs kubesup and starts the program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -82,6 +85,18 @@ impl Container {
             stop_signal: stop_signal.map(|name| name.trim_start_matches("SIG").to_owned()),
         }
     }
+
+    /// Returns each port with the name under which the `network-policy` component admits its clients.
+    pub(super) fn named_ports(&self) -> impl Iterator<Item = (String, &Port)> {
+        [Protocol::Tcp, Protocol::Udp]
+            .into_iter()
+            .flat_map(|protocol| {
+                let ports = self.ports.iter().filter(move |it| it.protocol == protocol);
+                (1..).zip(ports).map(move |(index, port): (u32, _)| {
+                    (format!("program-{}-{index}", protocol.name()), port)
+                })
+            })
+    }
 }
 
 /// The kubelet expands `$(VARIABLE)`, and turns `$$` into `$`. Only the user's own command can refer to a variable.
@@ -121,6 +136,10 @@ fn ports(given: &[Port], image: &Config, warnings: &mut Vec<Warning>) -> Vec<Por
         if !ports.contains(port) {
             ports.push(*port);
         }
+    }
+    let count = |protocol| ports.iter().filter(|it| it.protocol == protocol).count();
+    if count(Protocol::Tcp).max(count(Protocol::Udp)) > MAX_ADMITTED_PORTS {
+        warnings.push(Warning::ManyPorts(MAX_ADMITTED_PORTS));
     }
     ports
 }

@@ -22,6 +22,11 @@ pub(super) enum Warning {
     )]
     AmbiguousPorts,
     #[error(
+        "kubesup's network-policy component admits clients only to the first {0} ports of each protocol; if the \
+         namespace uses it, add the other ports to the policy"
+    )]
+    ManyPorts(usize),
+    #[error(
         "the command replaces the image's entrypoint, which may prepare files or drop privileges; to keep it, start the \
          command with {}",
         shell_line(.0)

@@ -18,8 +18,13 @@ pub struct Arguments {
 pub enum Action {
     /// Show the rollout.
     Status(Output),
-    /// Wait for the result of the rollout, with an optional timeout.
-    Wait(Option<Duration>),
+    /// Wait for the result of the rollout.
+    Wait {
+        /// The maximum time to wait.
+        timeout: Option<Duration>,
+        /// Whether an unconfirmed rollout counts as a success.
+        allows_unconfirmed: bool,
+    },
     /// Clear a failure.
     Retry,
     /// Make all members apply the target revision.
@@ -77,6 +82,9 @@ pub(in crate::commands) enum RolloutCommand {
         /// Maximum time for --wait [default: no timeout]
         #[arg(long, value_name = "DURATION", requires = "wait", value_parser = parse_duration)]
         timeout: Option<Duration>,
+        /// Make --wait exit with status 0 instead of 3 if the rollout is unconfirmed
+        #[arg(long, requires = "wait")]
+        allow_unconfirmed: bool,
         #[command(flatten)]
         flags: GroupFlags,
     },
@@ -94,9 +102,16 @@ impl RolloutCommand {
             Self::Status {
                 wait: true,
                 timeout,
+                allow_unconfirmed,
                 flags,
                 ..
-            } => (Action::Wait(timeout), flags),
+            } => (
+                Action::Wait {
+                    timeout,
+                    allows_unconfirmed: allow_unconfirmed,
+                },
+                flags,
+            ),
             Self::Status { output, flags, .. } => (Action::Status(output), flags),
             Self::Retry(flags) => (Action::Retry, flags),
             Self::Promote(flags) => (Action::Promote, flags),

@@ -477,7 +477,7 @@ async fn of_workload(
 ) -> Result<GroupName, Failure> {
     let started = Instant::now();
     let may_retry = || match arguments.action {
-        Action::Wait(timeout) => timeout.is_none_or(|timeout| started.elapsed() < timeout),
+        Action::Wait { timeout, .. } => timeout.is_none_or(|timeout| started.elapsed() < timeout),
         Action::Status(_) | Action::Retry | Action::Promote => false,
     };
     let mut printed = Vec::new();

@@ -20,8 +20,12 @@ spec:
       labels:
         app.kubernetes.io/name: {{yaml_name}}
         app.kubernetes.io/instance: {{yaml_name}}
+        # kubesup's components network-policy and monitoring select this label.
+        kubesup.dev/supervised: "true"
       annotations:
         kubectl.kubernetes.io/default-container: main
+        # These volumes need not outlive the Pod, so they must not keep Cluster Autoscaler from removing a node.
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: kubesup-binary,kubesup-disk{{#each copies}},links-{{@index}}{{/each}}
         kubesup.dev/service: {{yaml_name}}
 {{#if live_directories}}
         # The ConfigMaps of your files, which kubesup watches and writes to /kubesup/svc/{{name}}/files/.
@@ -127,7 +131,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
           volumeMounts:
-            - {name: kubesup, mountPath: /kubesup}
+            - {name: kubesup-binary, mountPath: /kubesup}
 {{#if copies}}
         # Without root, kubesup can create its links only in a volume. This container fills each such volume with the
         # image's own files, so that none of them is hidden.
@@ -145,7 +149,7 @@ spec:
             capabilities: {drop: [ALL]}
 {{/if}}
           volumeMounts:
-            - {name: kubesup, mountPath: /kubesup, readOnly: true}
+            - {name: kubesup-binary, mountPath: /kubesup, readOnly: true}
 {{#each copies}}
             - name: links-{{@index}}
               mountPath: {{target}}
@@ -168,6 +172,13 @@ spec:
           #     valueFrom:
           #       secretKeyRef: {name: {{name}}-secrets, key: secrets.toml}
 {{/if}}
+          # The monitoring component scrapes the port supervisor. The network-policy component admits clients to
+          # program-tcp-1 to program-tcp-8, and to program-udp-1 to program-udp-8.
+          ports:
+{{#each container_ports}}
+            - {name: {{name}}, containerPort: {{port.number}}{{#if (eq port.protocol "udp")}}, protocol: UDP{{/if~}} }
+{{/each}}
+            - {name: supervisor, containerPort: 9631}
           # kubesup's response already includes the health check and its threshold.
           readinessProbe:
             httpGet: {path: /readyz, port: 9631}
@@ -189,8 +200,15 @@ spec:
 {{/if}}
           volumeMounts:
             - {name: kubesup, mountPath: /kubesup}
+            - {name: kubesup-binary, mountPath: /kubesup/kubesup, subPath: kubesup, readOnly: true}
+            - {name: kubesup-disk, mountPath: /kubesup/disk}
 {{#if (eq user "root")}}
             - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+{{else}}
+            # Only kubesup can read the token. Delete both mounts if the program calls the API server itself, or if it
+            # writes its log to /proc/1/fd. Other containers get the standard token.
+            - {name: token, mountPath: /kubesup-token, readOnly: true}
+            - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
 {{/if}}
 {{#each copies}}
             # A writable copy of the image's directory, from the init container copy-files.
@@ -198,7 +216,7 @@ spec:
               mountPath: {{path}}
 {{/each}}
             # For `kubectl exec POD -- kubesup status`.
-            - {name: kubesup, mountPath: /usr/local/bin/kubesup, subPath: kubesup, readOnly: true}
+            - {name: kubesup-binary, mountPath: /usr/local/bin/kubesup, subPath: kubesup, readOnly: true}
 {{#if has_package}}
             - {name: package, mountPath: /kubesup/package}
             - {name: hooks, mountPath: /kubesup/package/hooks}
@@ -210,7 +228,10 @@ spec:
             # - {name: secrets, mountPath: /etc/secrets, readOnly: true}
 {{/if}}
       volumes:
-        - {name: kubesup, emptyDir: {}}
+        # kubesup's files can contain Secrets, so they stay in memory. The program's data/ and var/ are on the disk.
+        - {name: kubesup, emptyDir: {medium: Memory}}
+        - {name: kubesup-disk, emptyDir: {}}
+        - {name: kubesup-binary, emptyDir: {}}
 {{#if (eq user "root")}}
         # Only root can read this token. With it, an unprivileged worker could forge the values of a root process.
         # An fsGroup can also read it, so do not set that to a group of the workers.
@@ -224,6 +245,18 @@ spec:
                   items: [{key: ca.crt, path: ca.crt, mode: 0444}]
               - downwardAPI:
                   items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace} }]
+{{else}}
+        - name: token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3607}
+        # The standard files of a service account, without the token.
+        - name: service-account
+          projected:
+            sources:
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+              - downwardAPI:
+                  items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace} }]
 {{/if}}
 {{#each copies}}
         - {name: links-{{@index}}, emptyDir: {}}
