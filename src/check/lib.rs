@@ -55,7 +55,6 @@ pub fn check(target: &Target<'_>) -> Vec<Finding> {
     findings.extend(checksum::findings(target));
     findings.extend(hashed_name::findings(target));
     findings.extend(selector::findings(target));
-    findings.extend(files::findings(target));
     findings.extend(volumes::findings(target));
     findings.extend(secret_storage::named(target));
     findings.extend(token::findings(target));

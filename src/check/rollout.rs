@@ -40,8 +40,9 @@ const MAX_SHORT_DRAIN: Duration = Duration::from_secs(120);
 /// Returns the first setting whose objects restart the program when they change.
 fn restarting_setting(target: &Target<'_>) -> Option<Key> {
     let settings = target.settings;
-    let restarts = restarts::for_config(&target.package()?, settings);
-    let restarts_for_files = settings.reconfigure == Some(Reconfigure::Restart)
+    let package = target.package()?;
+    let restarts = restarts::for_config(&package, settings);
+    let restarts_for_files = restarts::for_service_files(&package, settings)
         && settings
             .files
             .iter()
@@ -268,8 +269,10 @@ fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
             gaps.push(NO_CONFIRMATION);
         }
         None if !has_hook(Hook::Reconfigure)? => {
-            // An edit of `config/` restarts the program.
-            if !rolls_out_files(settings) {
+            // An edit that no hook reloads restarts the program.
+            if !rolls_out_files(settings)
+                || restarts::for_service_files(package.as_ref()?, settings)
+            {
                 return None;
             }
             if !has_hook(Hook::FileUpdated)? {
@@ -299,7 +302,7 @@ fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
 }
 
 /// Returns whether the canary rolls out a ConfigMap of the `files` setting. A task does not outlive its files.
-pub(crate) fn rolls_out_files(settings: &Settings) -> bool {
+fn rolls_out_files(settings: &Settings) -> bool {
     let mut files = settings.files.iter();
     settings.rollout == RolloutMode::Canary
         && !settings.once

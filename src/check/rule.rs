@@ -75,7 +75,6 @@ rules! {
     HiddenToken "hidden-token" Warning "The service account has a Role for the program, but the program cannot read the token";
     ServiceSelector "service-selector" Error "The Pod's Service does not select the Pod, or selects only one role, so the members cannot discover each other";
     AlsoMounted "also-mounted" Warning "The container also mounts a watched ConfigMap or Secret, so the program can reload before the volume is updated";
-    FilesNotReloaded "files-not-reloaded" Warning "No hook or setting notifies the program when a file, such as a certificate, changes";
     ShellCommand "shell-command" Warning "The reload is a signal, but the command is a shell script without `exec`, so the signal reaches the shell instead of the program";
     TemplateInCommand "template-in-command" Warning "The container's command, or the command of a setting, has a template expression, which kubesup does not render";
     CopyImage "copy-image" Warning "The init container that runs `kubesup copy` has another image than the program, which therefore gets the wrong files";
@@ -92,7 +91,7 @@ rules! {
     LargeGroupRole "large-group-role" Warning "A workload or its autoscaler specifies more than 200 Pods, but the Role lacks the permission for a large group, so a canary rollout applies no edit";
     WorkloadRole "workload-role" Warning "The Role for a canary rollout does not match the kind or the name of the workload, so an edit does not wait for a rolling update";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
-    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a check, a confirmation of its reload, or a reload for a ConfigMap of files, so an edit becomes stable only after a program has started with it";
+    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a check, a confirmation of its reload, or a reload for a Habitat package's ConfigMap of files, so an edit becomes stable only after a program has started with it";
     LeaderHealthCheck "leader-health-check" Warning "A leader has no health check, or one that only tests a port, so it keeps the Lease if its program hangs";
     LeaderCheckSetting "leader-check-setting" Warning "A leader has the `check` setting, which cannot test the leader's files on a follower";
     HostNetworkProbe "host-network-probe" Error "A Pod with `hostNetwork` has a probe on kubesup's port, where the kubesup of another Pod can respond";

@@ -159,11 +159,7 @@ pub fn required_action(
         return Action::RenderOnly;
     }
     let changed = loaded.changed_kinds(delivered);
-    let needs_restart = match by {
-        ReconfigureKind::Restart => changed.iter().any(|kind| kind.is_data()),
-        ReconfigureKind::None => false,
-        _ => changed.contains(&FileKind::Config) && !can_reconfigure(delivered, by),
-    };
+    let needs_restart = changed.iter().any(|kind| kind.needs_restart(delivered, by));
     if changed.contains(&FileKind::Init) {
         Action::Restart(TerminationReason::InitHookUpdated)
     } else if changed.contains(&FileKind::Run) {
@@ -184,7 +180,9 @@ pub fn required_action(
 /// Returns whether a `reconfigure` hook or setting can reload the program.
 pub(crate) fn can_reconfigure(delivered: &Files, by: ReconfigureKind) -> bool {
     match by {
-        ReconfigureKind::Hook => delivered.contains_key(Hook::Reconfigure.path()),
+        ReconfigureKind::Hook | ReconfigureKind::HabitatHook => {
+            delivered.contains_key(Hook::Reconfigure.path())
+        }
         ReconfigureKind::Setting | ReconfigureKind::Signal => true,
         ReconfigureKind::Restart | ReconfigureKind::None => false,
     }
@@ -198,7 +196,8 @@ pub(crate) fn due_hooks(loaded: &LoadedFiles, delivered: &Files, by: Reconfigure
 fn hooks_for(changed: &BTreeSet<FileKind>, delivered: &Files, by: ReconfigureKind) -> Vec<Hook> {
     let is_due = |hook: &Hook| {
         // The setting overrides the `reconfigure` hook, so an edit to that hook has no effect.
-        let counts = |kind: &FileKind| kind.is_data() || by == ReconfigureKind::Hook;
+        let uses_hook = matches!(by, ReconfigureKind::Hook | ReconfigureKind::HabitatHook);
+        let counts = |kind: &FileKind| kind.is_data() || uses_hook;
         let mut kinds = changed.iter().copied().filter(counts);
         kinds.any(|kind| kind.hook(delivered) == Some(*hook))
             && (*hook == Hook::FileUpdated || can_reconfigure(delivered, by))
@@ -248,6 +247,19 @@ impl FileKind {
     /// Returns whether the program itself reads this kind of file.
     fn is_data(self) -> bool {
         matches!(self, FileKind::Config | FileKind::ServiceFile)
+    }
+
+    /// Returns whether the program reads this kind of file, and only a restart makes it load a change.
+    fn needs_restart(self, delivered: &Files, by: ReconfigureKind) -> bool {
+        let has_reload = match by {
+            ReconfigureKind::Restart => false,
+            ReconfigureKind::None | ReconfigureKind::Setting | ReconfigureKind::Signal => true,
+            ReconfigureKind::HabitatHook if self == FileKind::ServiceFile => true,
+            ReconfigureKind::Hook | ReconfigureKind::HabitatHook => self
+                .hook(delivered)
+                .is_some_and(|hook| delivered.contains_key(hook.path())),
+        };
+        self.is_data() && !has_reload
     }
 
     /// Returns the reload hook for this kind of file.

@@ -20,6 +20,8 @@ pub enum CheckKind {
 pub enum ReconfigureKind {
     /// The `reconfigure` hook, or a restart if the hook does not exist.
     Hook,
+    /// Like `Hook`, but a service file that no hook reloads is only written, as Habitat's supervisor does.
+    HabitatHook,
     /// The `reconfigure` setting, which overrides the hook.
     Setting,
     /// A signal, which gives no confirmation that the program loaded the change.

@@ -15,6 +15,17 @@ pub fn for_config(package: &Package, settings: &Settings) -> bool {
     }
 }
 
+/// Returns whether a change to a service file restarts the program.
+pub fn for_service_files(package: &Package, settings: &Settings) -> bool {
+    let has_hook = |hook| package.hooks.contains_key(&hook);
+    match settings.reconfigure {
+        Some(Reconfigure::Restart) => true,
+        Some(_) => false,
+        None if package.metadata.installed => false,
+        None => !has_hook(Hook::FileUpdated) && !has_hook(Hook::Reconfigure),
+    }
+}
+
 /// Returns whether a change to this file, such as `hooks/run`, restarts the program.
 pub fn for_file(path: &str, package: &Package, settings: &Settings) -> bool {
     let start_hooks = [Hook::Init, Hook::Run, Hook::PostRun].map(Hook::path);

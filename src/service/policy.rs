@@ -24,7 +24,7 @@ pub(super) fn policy(
     let metadata = package.map(|package| &package.metadata);
     Policy {
         settings: Arc::clone(settings),
-        reconfigure: reconfigure_kind(settings),
+        reconfigure: reconfigure_kind(settings, package),
         shutdown_timeout: settings.shutdown_timeout.or_else(|| {
             metadata
                 .and_then(|metadata| metadata.shutdown_timeout)
@@ -78,8 +78,9 @@ fn probe_delay(settings: &Settings, pod: &LocalPod) -> Duration {
 }
 
 /// Returns the method that reloads the program.
-fn reconfigure_kind(settings: &Settings) -> ReconfigureKind {
+fn reconfigure_kind(settings: &Settings, package: Option<&Package>) -> ReconfigureKind {
     match settings.reconfigure {
+        None if package.is_some_and(|it| it.metadata.installed) => ReconfigureKind::HabitatHook,
         None => ReconfigureKind::Hook,
         Some(Reconfigure::Signal(_)) => ReconfigureKind::Signal,
         Some(Reconfigure::Http { .. } | Reconfigure::Exec(_)) => ReconfigureKind::Setting,
@@ -180,6 +181,19 @@ mod tests {
             kind(&[(Key::Reconfigure, "exec:true")]),
             ReconfigureKind::Setting
         );
+    }
+
+    #[test]
+    fn habitat_package_keeps_habitat_reload_rules() {
+        let kind = |installed| {
+            let package = package(PackageMetadata {
+                installed,
+                ..PackageMetadata::default()
+            });
+            policy(&settings(&[]), None, Some(&package)).reconfigure
+        };
+        assert_eq!(kind(true), ReconfigureKind::HabitatHook);
+        assert_eq!(kind(false), ReconfigureKind::Hook);
     }
 
     #[test]

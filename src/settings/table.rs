@@ -165,7 +165,8 @@ macro_rules! table {
                  http[s]://:PORT/PATH (POST), exec:COMMAND, restart or none"
                 + "A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart. \
                    restart restarts the program for any change in config/ or files/. none is for a program that \
-                   watches its own files."
+                   watches its own files. Without this setting, kubesup restarts the program for each change that no \
+                   hook reloads, except for the service files of a Habitat package."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
             ReconfigureConfirm ["reconfigure-confirm" "EVIDENCE" Pod Unset("workers")]
                 "Evidence that the program completed a reload: \"workers\" (it has a new worker process) or \

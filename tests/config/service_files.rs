@@ -55,6 +55,21 @@ fn updated(kubesup: &Kubesup, text: &str) {
 }
 
 #[test]
+fn changed_file_restarts_program_without_reload() {
+    let (package, dir) = (TestDir::new(), TestDir::new());
+    package.write(
+        "hooks/run",
+        "#!/bin/sh\ncp {{pkg.svc_files_path}}/tls.crt {{pkg.svc_var_path}}/served\nexec sleep 1000\n",
+    );
+    manifests(&dir, "demo-files", &[&map("{tls.crt: old}")]);
+    let kubesup = local(&dir, &package).start();
+    let served = || kubesup.read("var/served");
+    wait_until("the program has started", served, |it| it == "old");
+    manifests(&dir, "demo-files", &[&map("{tls.crt: renewed}")]);
+    wait_until("the program has the file", served, |it| it == "renewed");
+}
+
+#[test]
 fn files_exist_before_init_and_change_runs_hook() {
     let (package, dir) = (package(), TestDir::new());
     manifests(

@@ -109,8 +109,29 @@ fn reload_without_check_is_unconfirmed() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn file_that_nothing_loads_is_unconfirmed() {
+fn file_without_reload_restarts_each_program_before_success() {
     let mut group = Group::empty();
+    group.remove_hook("reconfigure");
+    group.extend_hook(
+        "run",
+        "cp {{pkg.svc_files_path}}/a.toml {{pkg.svc_var_path}}/served",
+    );
+    group.set_secret("first");
+    group.start(2);
+    group.set_secret("renewed");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    for number in 0..2 {
+        assert_eq!(group.kubesup(number).read("var/served"), "renewed");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn habitat_file_that_nothing_loads_is_unconfirmed() {
+    let mut group = Group::empty();
+    group
+        .package
+        .write("IDENT", "acme/demo/1.0/20240101000000\n");
     group.annotations["kubesup.dev/files"] = json!("demo-config-2, secret/tls?");
     group.remove_hook("reconfigure");
     group.extend_hook("run", "grep -q good {{pkg.svc_files_path}}/rules || exit 1");
@@ -590,7 +611,7 @@ fn briefly_healthy_pod_falls_back_from_unconfirmed_edit() {
     let mut group = Group::empty();
     group.annotations["kubesup.dev/files"] = json!("demo-config-2");
     group.annotations["kubesup.dev/stability-window"] = json!("8s");
-    group.remove_hook("reconfigure");
+    group.annotations["kubesup.dev/reconfigure"] = json!("none");
     group.remove_hook("health-check");
     group.extend_hook(
         "run",

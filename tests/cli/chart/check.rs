@@ -137,7 +137,7 @@ fn checksum_that_kubesup_does_not_replace_is_accepted() {
     let chart = annotate(&without_canary(), "checksum/config: a");
     assert_only_server_passes(&edit(&chart, "kubesup.dev/files", "unrelated"));
     let no_reload = edit(&chart, "kubesup.dev/reconfigure", "unrelated");
-    assert_eq!(problems(&no_reload), ["warning files-not-reloaded"]);
+    assert_only_server_passes(&no_reload);
 }
 
 #[test]

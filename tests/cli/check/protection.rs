@@ -222,20 +222,16 @@ fn canary_warns_if_reload_has_no_check() {
 }
 
 #[test]
-fn canary_warns_if_files_are_only_written() {
+fn canary_accepts_files_that_restart_program() {
     let files = "kubesup.dev/files: hooks";
-    let unloaded = ("rollout-unconfirmed-reload", "kubesup.dev/files");
-    assert_findings(&canary_with(files, &["check"]), &[unloaded]);
+    assert_findings(&canary_with(files, &["check"]), &[]);
     let restart = format!("{files}, kubesup.dev/reconfigure: restart");
     assert_findings(&canary_with(&restart, &["init"]), &[]);
 
     let secret = "---\napiVersion: v1\nkind: Secret\nmetadata: {name: tls}\n";
     let with_secret = |hook| canary_with("kubesup.dev/files: secret/tls", &[hook]) + secret;
     assert_findings(&with_secret("file-updated"), &[]);
-    assert_findings(
-        &with_secret("init"),
-        &[("files-not-reloaded", "kubesup.dev/files")],
-    );
+    assert_findings(&with_secret("init"), &[]);
 }
 
 #[test]
@@ -316,15 +312,23 @@ fn leader_needs_check_hook_instead_of_setting() {
 }
 
 #[test]
-fn service_files_need_reload_method() {
+fn single_replica_warns_if_files_restart_program() {
     let files = "kubesup.dev/files: hooks, kubesup.dev/hooks: hooks";
-    let silent = workload(1, files) + &hooks(&["init"]);
-    assert_findings(&silent, &[("files-not-reloaded", "kubesup.dev/files")]);
+    let deployment = |annotations: &str, hook| {
+        workload(1, annotations)
+            .replace("StatefulSet", "Deployment")
+            .replace("  serviceName: demo\n", "")
+            + &hooks(&[hook])
+    };
+    assert_eq!(
+        findings(&deployment(files, "init")),
+        ["single-replica: all.yaml, Deployment default/demo, kubesup.dev/files"]
+    );
     for hook in ["reconfigure", "file-updated"] {
-        assert_findings(&(workload(1, files) + &hooks(&[hook])), &[]);
+        assert_findings(&deployment(files, hook), &[]);
     }
-    let declared = workload(1, &format!("{files}, kubesup.dev/reconfigure: none"));
-    assert_findings(&(declared + &hooks(&["init"])), &[]);
+    let declared = format!("{files}, kubesup.dev/reconfigure: none");
+    assert_findings(&deployment(&declared, "init"), &[]);
 }
 
 #[test]

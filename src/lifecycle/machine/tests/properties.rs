@@ -75,6 +75,7 @@ fn a_policy() -> impl Strategy<Value = Policy> {
     let either = any::<bool>;
     let reconfigure = prop_oneof![
     3 => Just(ReconfigureKind::Hook),
+    1 => Just(ReconfigureKind::HabitatHook),
     1 => Just(ReconfigureKind::Setting),
     1 => Just(ReconfigureKind::Signal),
     1 => Just(ReconfigureKind::Restart),

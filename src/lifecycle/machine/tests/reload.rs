@@ -49,7 +49,11 @@ fn action_depends_on_method_hooks_and_directory() {
     let restart = Some("signal run 15");
     let both = &[RECONFIGURE, FILE_UPDATED][..];
     for (kind, hooks, for_config, for_files) in [
-        (Kind::Hook, &[][..], restart, None),
+        (Kind::Hook, &[][..], restart, restart),
+        (Kind::HabitatHook, &[], restart, None),
+        (Kind::HabitatHook, &[RECONFIGURE], reload, reload),
+        (Kind::HabitatHook, &[FILE_UPDATED], restart, updated),
+        (Kind::None, &[], None, None),
         (Kind::Hook, &[RECONFIGURE], reload, reload),
         (Kind::Hook, &[FILE_UPDATED], restart, updated),
         (Kind::Hook, both, reload, updated),
