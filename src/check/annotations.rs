@@ -11,9 +11,6 @@ use crate::finding::Finding;
 use crate::manifests::Manifests;
 use crate::rule::Rule;
 
-/// A label that looks as if it adds kubesup to a Pod, but has no effect.
-const INJECT_LABEL: &str = "kubesup.dev/inject";
-
 /// Returns the JSON pointer to the object's Pod template, or `None` if the object is not a Pod or workload.
 pub(crate) fn template(object: &Document) -> Option<&'static str> {
     match object.kind() {
@@ -82,26 +79,12 @@ fn check_workload(object: &Document, template: &str) -> Vec<Finding> {
         }));
         let labels = format!("{metadata}/labels");
         found.extend(entries(object, &labels).filter_map(|(name, value)| {
-            if name == INJECT_LABEL {
-                return Some(inject_label());
-            }
             let (_, setting) = setting(name)?;
             let text = format!("label {name}: this setting must be an annotation");
             Some(misplaced(text, &expected_field, setting, value).with_key(name))
         }));
     }
     found
-}
-
-fn inject_label() -> Finding {
-    let text = format!(
-        "label {INJECT_LABEL}: this label has no effect, and does not add kubesup to the Pod"
-    );
-    Finding::new(Rule::InjectLabel, text).with_key(INJECT_LABEL).with_suggestion(&[
-        "remove the label",
-        "to run kubesup, add an init container with kubesup install, and start the command with kubesup run --",
-        "see docs/how-to/add-kubesup-to-a-chart.md in kubesup's repository",
-    ])
 }
 
 fn check_service(object: &Document) -> Vec<Finding> {

@@ -68,7 +68,6 @@ rules! {
     MisplacedAnnotation "misplaced-annotation" Error "A setting is ignored because it is on the workload instead of the Pod template, is a label, has another \
      prefix or names an unknown container";
     NotEntrypoint "not-entrypoint" Warning "The Pod installs kubesup, but the container's command does not run it";
-    InjectLabel "inject-label" Error "A Pod or workload has the label kubesup.dev/inject, which does not add kubesup to the Pod";
     UnlistedFile "unlisted-file" Warning "A project has a file in files/, config/ or hooks/ that its kustomization does not provide at that path";
     NoToken "no-token" Error "The container has no service account token that it can read, which kubesup needs to call the API server";
     ReadableToken "readable-token" Warning "A canary may run as root, and every user in its container or its fsGroup can read the token, so an unprivileged worker could choose the configuration of new Pods";

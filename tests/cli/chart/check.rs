@@ -64,24 +64,6 @@ fn tasks_that_only_share_annotations_are_skipped() {
 }
 
 #[test]
-fn leftover_label_is_error() {
-    let label = "labels: {kubesup.dev/inject: app, ";
-    let on_other = edit(
-        &complete(),
-        "labels: {app: cache",
-        &format!("{label}app: cache"),
-    );
-    let (_, alone) = on_other
-        .split_once("secretName: web}}\n")
-        .expect("the other workload");
-    for chart in [&edit(&complete(), "labels: {", label), &on_other, alone] {
-        assert_eq!(problems(chart), ["error inject-label"], "{chart}");
-        let strings = ["kubesup.dev/inject", "remove the label", "kubesup install"];
-        assert_outcome(&run(&["check"], chart), 1, &strings);
-    }
-}
-
-#[test]
 fn installation_without_command_warns() {
     let chart = edit(
         &complete(),
