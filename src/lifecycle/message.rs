@@ -225,6 +225,8 @@ pub struct Verification {
     pub checks_often: bool,
     /// Whether a rollback can follow a failure. Such a failure does not use the restart budget.
     pub can_roll_back: bool,
+    /// Whether an exit can make the member choose other ConfigMaps: those of a rollback, or the group's stable revision.
+    pub has_fallback: bool,
     /// Whether a rollback is about to write its files. Startup waits for them, and so does a reload of a refused edit.
     pub is_rolling_back: bool,
     /// Whether an [early drain](crate::Lifecycle::may_drain_early) must continue, because its edit can still arrive.

@@ -213,6 +213,8 @@ pub enum BindingMode {
 pub enum OnExit {
     /// Restart the process with backoff.
     Restart,
+    /// Exit with the status of a process that has been healthy, unless a rollback can follow. Otherwise, restart it.
+    RestartUntilHealthy,
     /// Exit with the status of the process.
     Exit,
 }

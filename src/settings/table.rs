@@ -214,10 +214,13 @@ macro_rules! table {
                  your alerts fire."
                 { restart_budget: Option<RestartBudget> = budget() };
             OnExit ["on-exit" "ACTION" Pod Is("restart")]
-                "Action when the main process exits: \"restart\" or \"exit\""
+                "Action when the main process exits: \"restart\", \"restart-until-healthy\" or \"exit\""
                 + "With \"exit\", kubesup exits with the status of the main process. The default is \"exit\" \
-                 if the container's restart policy is not Always, as in a Job or an init container."
-                { on_exit: OnExit = one_of(&[("restart", OnExit::Restart), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
+                 if the container's restart policy is not Always, as in a Job or an init container. With \
+                 \"restart-until-healthy\", kubesup exits if the process has been healthy, so that Kubernetes \
+                 counts each crash. It still retries a failed start, and rolls back an edit without exiting."
+                { on_exit: OnExit =
+                    one_of(&[("restart", OnExit::Restart), ("restart-until-healthy", OnExit::RestartUntilHealthy), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
             ShutdownTimeout ["shutdown-timeout" "DURATION" Pod Unset("8s")]
                 "Time to wait for the main process to stop before sending SIGKILL [default: the package's \
                  shutdown timeout, or the rest of the Pod's grace period]"

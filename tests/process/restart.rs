@@ -63,6 +63,23 @@ fn exhausted_restart_budget_exits_with_program_status() {
 }
 
 #[test]
+fn restart_until_healthy_retries_start_and_exits_after_crash() {
+    let package = package(
+        "#!/bin/sh\ncd {{pkg.svc_var_path}}\necho start\n[ -e failed ] || { touch failed; exit 3; }\n\
+         touch up\nuntil [ -e crash ]; do sleep 0.05; done\nexit 7\n",
+    );
+    package.write(
+        "hooks/health-check",
+        "#!/bin/sh\n[ -e {{pkg.svc_var_path}}/up ] || exit 2\n",
+    );
+    let mut kubesup = start_with_flags(&package, &[("--on-exit", "restart-until-healthy")]);
+    kubesup.wait_ready();
+    std::fs::write(kubesup.file("var/crash"), "").expect("a file");
+    assert_eq!(kubesup.wait_exit(), 7);
+    assert_eq!(kubesup.output(), "start\nstart\n");
+}
+
+#[test]
 fn on_exit_exit_propagates_status_or_signal() {
     let exiting = package("#!/bin/sh\nexit 42\n");
     assert_eq!(

@@ -612,6 +612,7 @@ fn briefly_healthy_pod_falls_back_from_unconfirmed_edit() {
     group.annotations["kubesup.dev/files"] = json!("demo-config-2");
     group.annotations["kubesup.dev/stability-window"] = json!("8s");
     group.annotations["kubesup.dev/reconfigure"] = json!("none");
+    group.annotations["kubesup.dev/on-exit"] = json!("restart-until-healthy");
     group.remove_hook("health-check");
     group.extend_hook(
         "run",

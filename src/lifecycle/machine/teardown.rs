@@ -119,7 +119,7 @@ impl Lifecycle {
         self.record_exit(job, ended, end, reason, wanted, now);
         let settings = &self.policy.settings;
         let mut is_budget_exhausted = false;
-        let then = if self.is_final(cause) {
+        let then = if self.is_final(cause) || self.reports_crash(job, duration) {
             NextStep::Finish(code)
         } else if let Some(backoff) = self.restarts.after_failure(
             now.mono,
@@ -142,7 +142,7 @@ impl Lifecycle {
         }
         let is_clean_exit = job == Hook::Run && code == 0 && wanted == Requested::No;
         let restarts_on_exit =
-            !self.is_terminating() && self.policy.settings.on_exit == OnExit::Restart;
+            !self.is_terminating() && self.policy.settings.on_exit != OnExit::Exit;
         self.tear_down(then, signaled, now, commands);
         if is_clean_exit && restarts_on_exit {
             self.suspect_daemon();
@@ -154,6 +154,21 @@ impl Lifecycle {
         self.is_terminating()
             || self.policy.settings.on_exit == OnExit::Exit
             || cause.needs_new_container
+    }
+
+    /// Returns whether kubesup exits so that Kubernetes counts this failure, because the program has been healthy and no
+    /// rollback depends on a restart in this container.
+    fn reports_crash(&self, job: Hook, uptime: Duration) -> bool {
+        let has_been_healthy = if self.has_check() {
+            self.reconfigure.was_healthy
+        } else {
+            uptime >= MIN_UPTIME
+        };
+        self.policy.settings.on_exit == OnExit::RestartUntilHealthy
+            && job == Hook::Run
+            && has_been_healthy
+            && !self.verification.has_fallback
+            && !self.awaits_files()
     }
 
     /// Fails any startup in progress after an unexpected exit, and records the next step as a new decision.

@@ -4,6 +4,7 @@ mod changes;
 mod cleanup;
 mod confirmation;
 mod control;
+mod crashes;
 mod demotion;
 mod drain;
 mod health;

@@ -298,7 +298,14 @@ impl Configuration {
             self.verifier.is_verified() || self.verifier.state() == ProgramState::Failing;
         // If the member keeps the ConfigMaps after the first exit, no rollback follows the next one either.
         let can_roll_back = self.revisions.may_return() && !self.verifier.has_exited();
+        // A new Pod has no own copy to roll back to.
+        let attempted = self.revisions.attempt().map(|it| it.config_maps.id());
+        let is_unstable = self
+            .revisions
+            .stable()
+            .is_some_and(|it| Some(it) != attempted);
         Verification {
+            has_fallback: can_roll_back || (is_unstable && !self.verifier.has_exited()),
             checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
             can_roll_back,
             awaits_edit: self.revisions.has_unrejected(),

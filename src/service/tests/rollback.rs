@@ -358,6 +358,31 @@ fn failure_outlives_container_unless_image_changes() {
 }
 
 #[test]
+fn only_crash_without_edit_restarts_container() {
+    for reloads in [false, true] {
+        let mut pod = Pod::verified(reloads, &[(Key::OnExit, "restart-until-healthy")]);
+        pod.edit(Edit::Crashing);
+        pod.run(10);
+        assert_eq!((pod.running(), pod.containers), ("Good-0", 1));
+
+        pod.edit(Edit::Good);
+        pod.run(5);
+        assert_eq!(pod.running(), "Good-2");
+        pod.kill_program();
+        pod.run(10);
+        assert_eq!((pod.running(), pod.containers), ("Good-0", 1));
+
+        pod.edit(Edit::Good);
+        for containers in [2, 3] {
+            pod.run(660);
+            pod.kill_program();
+            pod.run(10);
+            assert_eq!((pod.running(), pod.containers), ("Good-3", containers));
+        }
+    }
+}
+
+#[test]
 fn container_exit_rolls_back() {
     let mut pod = Pod::verified(false, &[(Key::OnExit, "exit")]);
     pod.edit(Edit::Crashing);

@@ -7,7 +7,7 @@ use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::{Layer, resolve};
+use kubesup_settings::{Layer, OnExit, resolve};
 
 use super::{PodState, Present, Store, restored};
 use crate::config_map::{Content, Watched, content, secret_content};
@@ -73,6 +73,10 @@ impl Store {
             Ok(settings) => settings,
             Err(errors) => return errors.into_iter().map(Problem::InvalidSetting).collect(),
         };
+        // The kubelet decides whether a task runs again.
+        if own.container.is_task && settings.on_exit == OnExit::RestartUntilHealthy {
+            settings.on_exit = OnExit::Exit;
+        }
         if let Some(version) = own.labels.get("app.kubernetes.io/version") {
             settings.version.clone_from(version);
         }

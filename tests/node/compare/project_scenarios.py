@@ -10,7 +10,7 @@ from project_trial import FIRST, GATE_TIMEOUT, ProjectTrial, Release
 from trial import KUBESUP_ONLY, PROJECT_WAYS, Gate, Way, scenario
 
 TYPO = "no_such_directive"
-# The default restart budget allows five crashes in five minutes, so it never ends a program that runs this long.
+# The program is healthy and its revision is stable after this time.
 CRASH_INTERVAL = 80
 # Kills nginx 5 seconds after its file gets the value "crash".
 CRASH_WRAPPER = """(
@@ -135,9 +135,8 @@ def project_image_template_and_value(trial: ProjectTrial) -> None:
 
 @scenario(KUBESUP_ONLY)
 def project_periodic_crash(trial: ProjectTrial) -> None:
-    """Kubernetes must count repeated crashes, so that the cluster's alerts fire."""
+    """Kubernetes must count the first crash, so that the cluster's alerts fire."""
     trial.create(replicas=1, wrapper=f"exec timeout {CRASH_INTERVAL}")
-    trial.allow_program_restarts(1)
     pod = trial.wait_until("the Pod is Ready", lambda: [pod for pod in trial.pods() if pod.is_ready])[0]
     trial.wait_until("the container restarts", lambda: trial.current(pod).restarts, seconds=3 * CRASH_INTERVAL)
     container = trial.read(pod)["status"]["containerStatuses"][0]

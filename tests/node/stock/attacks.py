@@ -26,6 +26,9 @@ def blocks(page: str, language: str) -> list[str]:
 def redirect_link(trial: Plain | FileProject) -> None:
     """Mosquitto's user replaces the directory of the configuration, and ends the broker, which root then starts."""
     trial.create()
+    if isinstance(trial, Project):
+        # Otherwise, the crash itself would end the container before kubesup finds the changed link.
+        trial.restart_program_in_container()
     trial.apply(FIRST)
     trial.expect_success(FIRST)
     pod, worker = trial.pods()[0], trial.await_worker()

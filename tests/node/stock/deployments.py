@@ -186,6 +186,10 @@ class Project(Deployment):
     def _check(self) -> None:
         self._kubesup("check", "--strict", "-k", "web")
 
+    def restart_program_in_container(self) -> None:
+        manifest = self._project / f"{self.layout.kind}.yaml"
+        manifest.write_text(manifest.read_text().replace("on-exit: restart-until-healthy", "on-exit: restart"))
+
     def upgrade_in_manifest(self, tag: str) -> None:
         """Changes only the image of the container `main`."""
         manifest = self._project / f"{self.layout.kind}.yaml"
