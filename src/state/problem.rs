@@ -66,6 +66,8 @@ pub enum Problem {
     UnknownContainer { pod: String, error: ContainerError },
     /// A setting of this Pod is invalid.
     InvalidSetting(kubesup_settings::Problem),
+    /// A Pod that has never been ready has an annotation that sets no setting. Contains the warning about it.
+    IgnoredAnnotation(String),
     /// The peer Service has no EndpointSlices.
     NoEndpointSlices { service: String },
     /// A required ConfigMap or Secret does not exist. `setting` refers to it as `name`.
@@ -111,6 +113,7 @@ impl Problem {
             Problem::NoAddress { pod } => format!("Pod {pod} has no IP yet"),
             Problem::UnknownContainer { pod, error } => format!("Pod {pod}: {error}"),
             Problem::InvalidSetting(problem) => problem.marked(),
+            Problem::IgnoredAnnotation(warning) => warning.clone(),
             Problem::NoEndpointSlices { service } => {
                 format!(
                     "Service {service} has no EndpointSlices: the Service does not exist or has no selector"
@@ -139,6 +142,9 @@ impl fmt::Display for Problem {
             Problem::HeadlessService { .. } => f.write_str(
                 "; remove :address from the bind, or bind a Service that has a cluster IP",
             ),
+            Problem::IgnoredAnnotation(_) => {
+                f.write_str(" (correct or remove the annotation in the Pod template)")
+            }
             Problem::ServiceDeleted { .. } => f.write_str("; create it again"),
             Problem::PodMissing { .. } => f.write_str("; check the namespace"),
             Problem::NoEndpointSlices { .. } => f.write_str(

@@ -7,6 +7,7 @@ mod apply;
 mod assemble;
 mod build;
 mod env;
+mod new_pod;
 mod objects;
 mod peers;
 mod restored;
@@ -43,6 +44,8 @@ pub struct Store {
     addresses: Vec<IpAddr>,
     /// See [`Store::with_warning`].
     host_warning: Option<Warning>,
+    /// See [`Store::in_cluster`].
+    is_in_cluster: bool,
     pod: PodState,
     slices: BTreeMap<String, BTreeMap<String, Slice>>,
     /// The members, cached until the slices or this Pod change, so that the cost of a configuration edit is independent
@@ -111,6 +114,7 @@ impl Store {
             layers,
             addresses: Vec::new(),
             host_warning: None,
+            is_in_cluster: false,
             pod: PodState::Unknown,
             slices: BTreeMap::new(),
             members: OnceCell::new(),
@@ -148,6 +152,15 @@ impl Store {
     pub fn with_warning(self, host_warning: Option<Warning>) -> Self {
         Store {
             host_warning,
+            ..self
+        }
+    }
+
+    /// Marks the store as that of a running container, whose Pod comes from the API server instead of manifests.
+    #[must_use]
+    pub fn in_cluster(self) -> Self {
+        Store {
+            is_in_cluster: true,
             ..self
         }
     }

@@ -40,7 +40,7 @@ use kubesup_os::process::{self, Signals};
 use kubesup_os::stdio;
 use kubesup_os::{blocking, clock};
 use kubesup_render::package::BasePackage;
-use kubesup_service::{Clocks, Input, Service, Signal};
+use kubesup_service::{Clocks, ElectionMode, Input, Service, Signal};
 use kubesup_settings::Hook;
 use kubesup_settings::LogFormat;
 use kubesup_state::WatchUpdate;
@@ -134,7 +134,11 @@ const EX_OSERR: i32 = 71;
 impl Supervisor {
     fn new(channels: SupervisorChannels, dependencies: Dependencies, worker: Worker) -> Self {
         let pod_uid = dependencies.params.store.pod_uid().map(str::to_owned);
-        let mut service = Service::new(dependencies.params);
+        let mut params = dependencies.params;
+        if matches!(params.election_mode, ElectionMode::Group { .. }) {
+            params.store = params.store.in_cluster();
+        }
+        let mut service = Service::new(params);
         let cache = CacheWriter::start(
             dependencies.cache,
             pod_uid,

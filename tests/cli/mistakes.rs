@@ -108,7 +108,7 @@ const CLUSTER: &[Mistake] = &[
         }),
         cause: "unknown annotation kubesup.dev/confg",
         suggestion: "did you mean kubesup.dev/config?",
-        channels: &[Log, Event("InputIgnored")],
+        channels: WAITING,
         code: None,
     },
 ];

@@ -132,6 +132,7 @@ impl Store {
         match &self.pod {
             PodState::Present(present) => {
                 problems.extend_from_slice(&present.problems);
+                problems.extend(self.annotation_problems(present));
                 return Some(&present.own);
             }
             PodState::Invalid(error) => {

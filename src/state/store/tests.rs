@@ -2,6 +2,7 @@ mod binds;
 mod env;
 mod files;
 mod local_pod;
+mod new_pod;
 mod objects;
 mod peers;
 
