@@ -148,7 +148,8 @@ start-timeout: 60s
 # Method for reloading the program, instead of the reconfigure hook: signal:HUP, http[s]://:PORT/PATH (POST),
 # exec:COMMAND, restart or none. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a
 # restart. restart restarts the program for any change in config/ or files/. none is for a program that watches its own
-# files.
+# files. Without this setting, kubesup restarts the program for each change that no hook reloads, except for the service
+# files of a Habitat package.
 # reconfigure: signal:HUP
 
 # Evidence that the program completed a reload: "workers" (it has a new worker process) or output:TEXT (it prints the
@@ -191,8 +192,10 @@ service-restart-cooldown-period: 300s
 # Kubernetes reports CrashLoopBackOff and your alerts fire.
 restart-budget: 5/5m
 
-# Action when the main process exits: "restart" or "exit". With "exit", kubesup exits with the status of the main
-# process. The default is "exit" if the container's restart policy is not Always, as in a Job or an init container.
+# Action when the main process exits: "restart", "restart-until-healthy" or "exit". With "exit", kubesup exits with the
+# status of the main process. The default is "exit" if the container's restart policy is not Always, as in a Job or an
+# init container. With "restart-until-healthy", kubesup exits if the process has been healthy, so that Kubernetes counts
+# each crash. It still retries a failed start, and rolls back an edit without exiting.
 on-exit: restart
 
 # Time to wait for the main process to stop before sending SIGKILL [default: the package's shutdown timeout, or the rest
@@ -285,9 +288,11 @@ events: true
 debounce: 50ms
 
 # How the members of a group apply a ConfigMap edit: "parallel" (all together) or "canary" (one canary first, with
-# automatic rollback). "canary" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see
-# manifests/components/rollout). It behaves as "parallel" without a cluster, and in Jobs and init containers.
-rollout: parallel
+# automatic rollback) [default: canary if the Pod can use its rollout state, otherwise parallel]. "canary" requires a
+# Service, and permission to list, watch and patch the rollout state, which is the ConfigMap
+# kubesup.SERVICE.GROUP.rollout (see kubesup rbac). kubesup chooses the default when the container starts. The canary
+# behaves as "parallel" without a cluster, and in Jobs and init containers.
+# rollout: canary
 
 # Maximum number or percentage of members that can apply an edit, load a Secret or restart together in a rollout. A
 # percentage is rounded down, to a minimum of one member. Use the same rollout settings for all members of a group.

@@ -37,6 +37,7 @@ pub use entrypoint::Entrypoint;
 pub use finding::Finding;
 pub use manifests::Manifests;
 pub use report::{CheckedContainer, Format, Report};
+pub use rollout::wanted_state;
 pub use rule::{Rule, Severity};
 pub use secrets::{ExternalSecrets, with_external_secrets};
 pub use settings::{CheckInput, EffectiveSetting, ResolvedPod, resolve_pod};

@@ -7,12 +7,13 @@ use kubesup_render::restarts;
 use kubesup_render::template::PeerUse;
 use kubesup_rollout::MAX_MEMBERS;
 use kubesup_settings::{
-    HealthCheck, Hook, Key, ObjectKind, Origin, Reconfigure, RolloutMode, Settings, Topology,
+    HealthCheck, Hook, Key, ObjectKind, Reconfigure, RolloutMode, Settings, Topology,
 };
 
 use crate::finding::Finding;
 use crate::rbac;
 use crate::rule::Rule;
+use crate::subject::Subject;
 use crate::target::Target;
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
@@ -166,20 +167,30 @@ fn no_service(target: &Target<'_>) -> Option<Finding> {
     })
 }
 
-/// Warns if several replicas read ConfigMaps and `rollout` has only its default.
+/// Returns the name of the rollout state with which replicas that read ConfigMaps get the canary by default.
+pub fn wanted_state(subject: &Subject, settings: &Settings) -> Option<String> {
+    // A large group cannot provide the list of peers, so it would apply no edit.
+    let is_too_large = subject.exceeds_small_group() && settings.needs_peers();
+    if !subject.is_replicated
+        || is_too_large
+        || rbac::names(settings, ObjectKind::ConfigMap).is_empty()
+    {
+        return None;
+    }
+    settings.default_rollout_state_name()
+}
+
+/// Warns if `rollout` is not set, and the manifests lack the state that makes the canary the default.
 fn unset(target: &Target<'_>) -> Option<Finding> {
-    let (origin, _) = target.layers.find(target.pod_layer, Key::Rollout)?;
-    let applies = target.subject.is_replicated
-        && *origin == Origin::Defaults
-        && !target.is_task()
-        && !rbac::names(target.settings, ObjectKind::ConfigMap).is_empty();
-    applies.then(|| {
-        let text =
-            "rollout is not set, so all replicas apply a ConfigMap edit together, even a bad edit";
+    let state = wanted_state(target.subject, target.settings)?;
+    (!target.is_task()).then(|| {
+        let text = format!(
+            "the manifests lack ConfigMap {state}, so all replicas apply a ConfigMap edit together, even a bad edit"
+        );
         Finding::new(Rule::RolloutUnset, text)
             .with_setting(Key::Rollout)
             .with_suggestion(&[
-                "kubesup.dev/rollout: canary     # try each edit on one Pod first",
+                "add the output of kubesup rbac to the manifests, to try each edit on one Pod first",
                 "or kubesup.dev/rollout: parallel to keep this behavior",
             ])
     })

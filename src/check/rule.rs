@@ -85,7 +85,7 @@ rules! {
     SingleReplica "single-replica" Warning "A Deployment has one replica and restarts its program after an edit, so each edit is an outage that a rolling update would avoid";
     LongDrain "long-drain" Warning "An edit restarts a program that has a long grace period, so each Pod is unavailable until its connections have ended";
     RestartLoop "restart-loop" Warning "A file depends on the Pod's own readiness and its change restarts the program, so each restart causes another";
-    RolloutUnset "rollout-unset" Warning "A workload has several replicas but does not set rollout, so a bad edit reaches all replicas together";
+    RolloutUnset "rollout-unset" Warning "A workload has several replicas, but neither a rollout state nor the rollout setting, so a bad edit reaches all replicas together";
     TooManyMembers "too-many-members" Warning "A workload or its autoscaler specifies more than 200 Pods, but a leader, min-members or a template needs the list of peers, so a canary rollout applies no edit";
     LargeGroupRole "large-group-role" Warning "A workload or its autoscaler specifies more than 200 Pods, but the Role lacks the permission for a large group, so a canary rollout applies no edit";
     WorkloadRole "workload-role" Warning "The Role for a canary rollout does not match the kind or the name of the workload, so an edit does not wait for a rolling update";

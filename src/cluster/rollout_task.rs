@@ -2,6 +2,7 @@
 //! watches the workload that owns this Pod.
 
 mod activity;
+mod probe;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use super::workload::Workloads;
 /// A failure must reach every member within five seconds, and the leader waits only that long for its followers.
 const READ_DELAY_MILLIS: Range<u64> = 1_000..2_000;
 
-/// Serves rollout requests until the future is dropped. Does nothing unless the service requests the watch.
+/// Serves rollout requests until the future is dropped. Does nothing until the service sends a request.
 pub async fn run(
     connection: Connection,
     namespace: String,
@@ -33,6 +34,17 @@ pub async fn run(
 ) {
     let mut next = requests.recv().await;
     while let Some(request) = next {
+        if let RolloutRequest::Probe { service, group } = &request {
+            let name = kubesup_settings::rollout_state_name(service, group);
+            next = tokio::select! {
+                access = Box::pin(probe::access(&connection, &namespace, name)) => {
+                    let _service_exited = events.send(RolloutEvent::Access(access)).await;
+                    requests.recv().await
+                }
+                next = requests.recv() => next,
+            };
+            continue;
+        }
         let RolloutRequest::Watch {
             service,
             group,
@@ -99,7 +111,9 @@ async fn serve(
                 }
             }
             RolloutRequest::WatchWorkload(is_wanted) => _ = wants_owner.send_replace(is_wanted),
-            next @ (RolloutRequest::Watch { .. } | RolloutRequest::Unwatch) => return Some(next),
+            next @ (RolloutRequest::Probe { .. }
+            | RolloutRequest::Watch { .. }
+            | RolloutRequest::Unwatch) => return Some(next),
         }
     }
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_settings::Settings;
 use kubesup_settings::cache::OFFLINE_TIMEOUT;
 use kubesup_state::{
-    CachedState, ObservedState, PeerMode, PodTermination, Store, WatchError, WatchKey, WatchUpdate,
+    CachedState, ObservedState, PeerMode, PodTermination, StateAccess, Store, WatchError, WatchKey,
+    WatchUpdate,
 };
 
 use crate::cache::{LoadedCache, PreviousContainer};
-use crate::{LogRecord, Output};
+use crate::{LogRecord, Output, RolloutRequest};
 
 /// How long kubesup waits for the remaining watches after the first watch responds during an offline start.
 ///
@@ -41,6 +43,8 @@ pub(crate) struct Observer {
     server_unreachable: bool,
     /// When to stop waiting for the remaining watches.
     partial_sync_at: Option<Duration>,
+    /// The name of the rollout state whose probe is running.
+    probing: Option<String>,
 }
 
 impl Observer {
@@ -54,6 +58,7 @@ impl Observer {
             cached: None,
             server_unreachable: false,
             partial_sync_at: None,
+            probing: None,
         }
     }
 
@@ -159,6 +164,35 @@ impl Observer {
             self.refresh(outputs);
         }
         has_changed
+    }
+
+    /// Starts a probe of the rollout state, if the default of `rollout` depends on it.
+    pub(crate) fn probe_rollout_state(&mut self, outputs: &mut Vec<Output>) {
+        let settings = self.store.unprobed_settings();
+        let name = settings.and_then(Settings::default_rollout_state_name);
+        if let Some(settings) = settings
+            && self.probing != name
+        {
+            outputs.push(Output::Rollout(RolloutRequest::Probe {
+                service: settings.service.clone().unwrap_or_default(),
+                group: settings.group.clone(),
+            }));
+        }
+        self.probing = name;
+    }
+
+    /// Applies the result of the probe.
+    pub(crate) fn set_state_access(&mut self, access: &StateAccess, outputs: &mut Vec<Output>) {
+        if !self.store.set_state_access(access.clone()) {
+            return;
+        }
+        let line = LogRecord::info(if access.is_usable {
+            "edits go to a canary first"
+        } else {
+            "edits apply without a canary, because this Pod cannot use its rollout state"
+        });
+        outputs.push(Output::Log(line.with("state", access.name.clone())));
+        self.refresh(outputs);
     }
 
     fn refresh(&mut self, outputs: &mut Vec<Output>) {

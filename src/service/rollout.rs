@@ -17,7 +17,7 @@ use kubesup_rollout::{
     RolloutWatchUpdate, Scope, TemplateHash, WorkloadRef,
 };
 use kubesup_settings::private;
-use kubesup_state::{ClusterState, Members, References, WatchError, WatchErrorKind};
+use kubesup_state::{ClusterState, Members, References, StateAccess, WatchError, WatchErrorKind};
 pub use status::RolloutStatus;
 use watches::GroupWatch;
 
@@ -28,7 +28,15 @@ use crate::{HandoverRecord, LogRecord, Output, config_maps, policy};
 /// An operation on the group's rollout state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RolloutRequest {
-    /// Watch the state of this group. This is the first request. A later one replaces the group.
+    /// Determine whether this Pod can use the state of this group, and respond with [`RolloutEvent::Access`]. Stops all
+    /// watches.
+    Probe {
+        /// The peer Service.
+        service: String,
+        /// The group.
+        group: String,
+    },
+    /// Watch the state of this group. This precedes the requests below. A later one replaces the group.
     Watch {
         /// The peer Service.
         service: String,
@@ -56,6 +64,8 @@ pub enum RolloutRequest {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "most events have a state")]
 pub enum RolloutEvent {
+    /// The result of [`RolloutRequest::Probe`].
+    Access(StateAccess),
     /// The watch delivered the state, or found that the object does not exist.
     Seen(RolloutWatchUpdate),
     /// The watch failed with this error, or recovered.
@@ -157,6 +167,8 @@ impl Rollout {
         outputs: &mut Vec<Output>,
     ) {
         let input = match event {
+            // The store receives this event.
+            RolloutEvent::Access(_) => None,
             RolloutEvent::Response(number, response) => {
                 (number == self.request).then_some(protocol::Input::Response(response))
             }

@@ -192,6 +192,7 @@ impl Service {
         }
         let needs_peers = self.configuration.needs_peers();
         let mode = self.rollout.peer_mode(needs_peers, observed, now);
+        self.observer.probe_rollout_state(&mut self.outputs);
         self.observer.set_peer_mode(mode, &mut self.outputs)
     }
 

@@ -109,6 +109,13 @@ impl Settings {
         (self.rollout == RolloutMode::Canary).then(|| rollout_state_name(service, &self.group))
     }
 
+    /// Returns the name of the rollout state that makes the canary the default, or `None` if `rollout` is set or the Pod
+    /// has no Service.
+    pub fn default_rollout_state_name(&self) -> Option<String> {
+        let service = self.service.as_ref()?;
+        (self.rollout == RolloutMode::Unset).then(|| rollout_state_name(service, &self.group))
+    }
+
     /// Returns whether the leader topology or `min-members` needs the list of the group's members.
     pub fn needs_peers(&self) -> bool {
         self.topology == Topology::Leader || self.min_members != MinMembers::Count(1)

@@ -5,8 +5,11 @@ use serde::{Deserialize, Serialize};
 /// How the members of a group apply a ConfigMap edit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RolloutMode {
-    /// All members apply the edit immediately.
+    /// The setting has no value. The mode becomes `Canary` if the Pod can use its rollout state, and otherwise behaves
+    /// as `Parallel`.
     #[default]
+    Unset,
+    /// All members apply the edit immediately.
     Parallel,
     /// One member applies the edit first, and the others follow if it stays healthy.
     Canary,
@@ -98,6 +101,23 @@ mod tests {
     fn error_for_rolling_names_canary() {
         let problems = state_name(&[(Key::Rollout, "rolling")]).unwrap_err();
         assert!(problems[0].reason.contains("parallel, canary"));
+    }
+
+    #[test]
+    fn only_unset_mode_with_service_can_default_to_canary() {
+        let name = |values: &[(Key, &str)]| {
+            let flags = values.iter();
+            let flags = flags.fold(load::defaults(), |layer, (key, text)| {
+                layer.with(*key, *text)
+            });
+            let settings = resolve(&Layers::default(), Some(&flags)).unwrap();
+            settings.default_rollout_state_name()
+        };
+        let service = (Key::Service, "web");
+        assert_eq!(name(&[service]).unwrap(), "kubesup.web.default.rollout");
+        assert_eq!(name(&[]), None);
+        assert_eq!(name(&[service, (Key::Rollout, "parallel")]), None);
+        assert_eq!(name(&[service, (Key::Once, "true")]), None);
     }
 
     #[test]

@@ -322,11 +322,13 @@ macro_rules! table {
                 "Time to wait for further changes before applying a change"
                 + "Continuous changes delay the first change by at most ten times this value."
                 { debounce: Duration = duration_or_zero() };
-            Rollout ["rollout" "STRATEGY" Pod Is("parallel")]
+            Rollout ["rollout" "STRATEGY" Pod Unset("canary")]
                 "How the members of a group apply a ConfigMap edit: \"parallel\" (all together) or \"canary\" \
-                 (one canary first, with automatic rollback)"
-                + "\"canary\" requires a Service and the ConfigMap kubesup.SERVICE.GROUP.rollout (see \
-                 manifests/components/rollout). It behaves as \"parallel\" without a cluster, and in Jobs and init \
+                 (one canary first, with automatic rollback) [default: canary if the Pod can use its rollout state, \
+                 otherwise parallel]"
+                + "\"canary\" requires a Service, and permission to list, watch and patch the rollout state, which is \
+                 the ConfigMap kubesup.SERVICE.GROUP.rollout (see kubesup rbac). kubesup chooses the default when the \
+                 container starts. The canary behaves as \"parallel\" without a cluster, and in Jobs and init \
                  containers."
                 { rollout: RolloutMode =
                     one_of(&[("parallel", RolloutMode::Parallel), ("canary", RolloutMode::Canary)]).unwrap_or_default() };

@@ -49,7 +49,7 @@ pub use replicas::{Replicas, ReplicasError, ordinal};
 use serde::{Deserialize, Serialize};
 pub use sources::{Object, Part, Parts, References, Sources};
 pub use spec::{Selector, WatchSpec};
-pub use store::{PeerMode, Store};
+pub use store::{PeerMode, StateAccess, Store};
 
 /// A change to the objects of a watch.
 #[derive(Debug, Clone, PartialEq)]
@@ -220,6 +220,10 @@ pub struct ClusterState {
     /// Whether `members` has only this member, because the group is too large for each member to watch its peers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub omits_peers: bool,
+    /// Whether the canary is in effect by default, because the Pod could use its rollout state. An offline start cannot
+    /// determine that again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_default_canary: bool,
     /// The content of the ConfigMaps and Secrets. Cluster states with equal content share the allocation.
     pub inputs: Arc<Inputs>,
     /// The bound groups, by bind name.

@@ -6,6 +6,7 @@
 mod apply;
 mod assemble;
 mod build;
+mod default_canary;
 mod env;
 mod new_pod;
 mod objects;
@@ -18,6 +19,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use build::CollectedInputs;
+pub use default_canary::StateAccess;
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_settings::{Layers, Settings};
 use objects::watch;
@@ -46,6 +48,8 @@ pub struct Store {
     host_warning: Option<Warning>,
     /// See [`Store::in_cluster`].
     is_in_cluster: bool,
+    /// The last answer to [`Store::unprobed_settings`].
+    state_access: Option<StateAccess>,
     pod: PodState,
     slices: BTreeMap<String, BTreeMap<String, Slice>>,
     /// The members, cached until the slices or this Pod change, so that the cost of a configuration edit is independent
@@ -115,6 +119,7 @@ impl Store {
             addresses: Vec::new(),
             host_warning: None,
             is_in_cluster: false,
+            state_access: None,
             pod: PodState::Unknown,
             slices: BTreeMap::new(),
             members: OnceCell::new(),

@@ -279,3 +279,27 @@ spec:
         None
     );
 }
+
+#[test]
+fn replicas_get_rollout_state_unless_rollout_is_parallel() {
+    let has_state = |replicas: u32, more: &str| {
+        let manifests = format!(
+            "apiVersion: apps/v1
+kind: Deployment
+metadata: {{name: demo}}
+spec:
+  replicas: {replicas}
+  template:
+    metadata:
+      annotations: {{kubesup.dev/service: demo, kubesup.dev/config: demo, {more}}}
+    spec: {{serviceAccountName: demo, containers: [{{name: demo, image: demo}}]}}"
+        );
+        let outcome = command_with_stdin(&["rbac", "-f", "-"], &[], &manifests);
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        outcome.stdout.contains("kind: ConfigMap") && outcome.stdout.contains("patch")
+    };
+    assert!(has_state(3, ""));
+    assert!(!has_state(1, ""));
+    assert!(!has_state(3, "kubesup.dev/rollout: parallel"));
+    assert!(!has_state(201, "kubesup.dev/topology: leader"));
+}

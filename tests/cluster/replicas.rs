@@ -188,7 +188,9 @@ fn role_includes_stateful_set_only_if_count_is_used() {
         ("hooks", "c", json!({"post-stop": ""}), false),
         ("hooks", "c", json!({"pre-stop": ""}), true),
     ] {
-        let annotations = json!({format!("kubesup.dev/{setting}"): value});
+        // The canary would need the StatefulSet in every case.
+        let annotations =
+            json!({format!("kubesup.dev/{setting}"): value, "kubesup.dev/rollout": "parallel"});
         assert_eq!(
             printed(annotations, data.clone()),
             expected,

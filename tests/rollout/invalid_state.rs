@@ -261,3 +261,46 @@ fn surge_beyond_limit_does_not_fail_release() {
     );
     assert!(!outcome.stdout.contains("the limit"), "{outcome:?}");
 }
+
+/// Returns a group without Pods or a Role, whose template does not set `rollout`.
+fn without_setting() -> Group {
+    let mut group = Group::without_role();
+    let annotations = group.annotations.as_object_mut().expect("annotations");
+    annotations.remove("kubesup.dev/rollout");
+    group
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn canary_is_default_with_usable_state() {
+    let group = without_setting();
+    group.grant(ALL_VERBS);
+    let mut group = group.with_members(3);
+    group.edit("unhealthy");
+    assert_outcome(&group.wait("3m"), 1, "CRITICAL");
+    group.settle("Failed", "old");
+    assert_eq!(group.reached("unhealthy").len(), 1);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn edits_arrive_by_default_without_usable_state() {
+    for (verbs, exists) in [
+        (&[][..], true),
+        (&["list", "watch"], true),
+        (ALL_VERBS, false),
+    ] {
+        let mut group = without_setting();
+        group.grant(verbs);
+        if !exists {
+            group.namespace.delete::<ConfigMap>(STATE);
+        }
+        group.add(0);
+        group.wait_for_canary("old");
+        group.edit("new");
+        group.wait_for_canary("new");
+        let log = group.kubesup(0).log();
+        assert!(log.contains("edits apply without a canary"), "{log}");
+        assert!(!log.contains("forbidden"), "{log}");
+    }
+}

@@ -11,8 +11,8 @@ use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_manifests::{LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::printable;
-use kubesup_settings::{Layers, load, resolve};
-use kubesup_state::{PodIdentity, Store};
+use kubesup_settings::{Layers, RolloutMode, load, resolve};
+use kubesup_state::{LocalPod, PodIdentity, Store};
 
 use super::container::{self, Program};
 use crate::inputs::{self, layers, load_options, local_identity, package_directory};
@@ -55,6 +55,26 @@ impl Inspected {
             namespace: self.namespace.clone(),
             container: self.subject.container.clone(),
             ..PodIdentity::default()
+        }
+    }
+
+    /// Returns the name of the rollout state that would make the canary this container's default.
+    pub(super) fn default_rollout_state(&self) -> Option<String> {
+        let pod = LocalPod::from_api(&self.subject.pod, &self.identity()).ok()?;
+        let name = self
+            .resolved
+            .settings
+            .as_ref()?
+            .default_rollout_state_name()?;
+        (!pod.container.is_task).then_some(name)
+    }
+
+    /// Makes the canary the default, as `kubesup run` does if it can use the rollout state.
+    pub(super) fn default_to_canary(&mut self) {
+        if self.default_rollout_state().is_some()
+            && let Some(settings) = &mut self.resolved.settings
+        {
+            settings.rollout = RolloutMode::Canary;
         }
     }
 
@@ -124,14 +144,16 @@ pub(super) fn load_manifests(
     let base = layers(arguments, process_env, None, &process_env.environment)?;
     let users = subjects.map(|subjects| {
         let inspect = |subject| {
-            inspected(
-                subject,
-                &identity,
-                arguments,
-                process_env,
-                &base,
-                Caller::Outside,
-            )
+            let caller = Caller::Outside;
+            let mut user = inspected(subject, &identity, arguments, process_env, &base, caller);
+            if let Some(name) = user.default_rollout_state()
+                && manifests
+                    .find(&format!("ConfigMap {}/{name}", user.namespace))
+                    .is_some()
+            {
+                user.default_to_canary();
+            }
+            user
         };
         subjects.into_iter().map(inspect).collect()
     });
@@ -191,7 +213,13 @@ pub(super) async fn in_cluster(
     let pod = read_pod(&client, &identity, &server).await?;
     let subject = Subject::in_cluster(pod, identity.container.clone());
     let base = layers(arguments, process_env, None, &process_env.environment)?;
-    let inspected = inspected(subject, &identity, arguments, process_env, &base, caller);
+    let mut inspected = inspected(subject, &identity, arguments, process_env, &base, caller);
+    if let Some(name) = inspected.default_rollout_state() {
+        let state = access::read::<ConfigMap>(client.clone(), &inspected.namespace, &name).await;
+        if matches!(state, Ok(Some(_))) {
+            inspected.default_to_canary();
+        }
+    }
     Ok(LivePod {
         client,
         server,

@@ -216,7 +216,13 @@ impl Input {
             return Err(StartError::Problems(problems.into_lines()));
         }
         let no_subject = |no_subject: Finding| StartError::Problems(vec![no_subject.summary()]);
-        let users = loaded.users.map_err(no_subject)?;
+        let mut users = loaded.users.map_err(no_subject)?;
+        for user in &mut users {
+            let settings = user.resolved.settings.as_ref();
+            if settings.is_some_and(|it| kubesup_check::wanted_state(&user.subject, it).is_some()) {
+                user.default_to_canary();
+            }
+        }
         Ok(Input {
             manifests: loaded.manifests,
             users,

@@ -461,6 +461,7 @@ mod differences {
     fn cluster_state() -> ClusterState {
         ClusterState {
             omits_peers: false,
+            has_default_canary: false,
             watched: std::sync::Arc::default(),
             pod: kubesup_state::LocalPod {
                 name: "demo-0".to_owned(),

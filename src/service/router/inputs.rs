@@ -59,6 +59,9 @@ impl Service {
     }
 
     fn on_rollout_event(&mut self, event: RolloutEvent) {
+        if let RolloutEvent::Access(access) = &event {
+            self.observer.set_state_access(access, &mut self.outputs);
+        }
         if let RolloutEvent::WatchError(error) = &event
             && let Some(name) = self.rollout.state_name()
         {

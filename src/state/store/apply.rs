@@ -7,7 +7,7 @@ use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kubesup_settings::{Layer, OnExit, resolve};
+use kubesup_settings::{Layer, OnExit, RolloutMode, Settings, resolve};
 
 use super::{PodState, Present, Store, restored};
 use crate::config_map::{Content, Watched, content, secret_content};
@@ -80,6 +80,18 @@ impl Store {
         if let Some(version) = own.labels.get("app.kubernetes.io/version") {
             settings.version.clone_from(version);
         }
+        self.set_settings(settings);
+        Vec::new()
+    }
+
+    /// Records the settings of this Pod, with the default of `rollout` if that is known.
+    pub(super) fn set_settings(&mut self, mut settings: Settings) {
+        if let Some(access) = &self.state_access
+            && access.is_usable
+            && settings.default_rollout_state_name().as_ref() == Some(&access.name)
+        {
+            settings.rollout = RolloutMode::Canary;
+        }
         if self.settings.as_deref() != Some(&settings) {
             let settings = Arc::new(settings);
             self.effective = Some(match &self.startup_settings {
@@ -88,7 +100,6 @@ impl Store {
             });
             self.settings = Some(settings);
         }
-        Vec::new()
     }
 
     fn update_pod(&mut self, pod: &Pod) {

@@ -69,6 +69,7 @@ impl Store {
         Some(ClusterState {
             members,
             omits_peers,
+            has_default_canary: self.has_default_canary(),
             pod: own.clone(),
             inputs: gathered.inputs.clone()?,
             binds,

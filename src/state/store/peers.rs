@@ -8,7 +8,7 @@ use crate::{ClusterState, LocalPod, Members, WatchKey, members};
 
 /// How the store uses the EndpointSlices of the peer Service.
 ///
-/// The mode applies only with `rollout: canary`, and only if no setting needs the peers.
+/// The mode applies only with the canary, and only if no setting needs the peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PeerMode {
     /// The cluster state has all members.
@@ -34,6 +34,8 @@ impl Store {
     /// Returns the mode that is in effect with this Pod's settings.
     pub(super) fn peer_mode(&self) -> PeerMode {
         match &self.effective {
+            // The group may turn out to be a large one with the canary.
+            _ if self.unprobed_settings().is_some() => PeerMode::Deferred,
             Some(it) if it.rollout_state_name().is_some() && !it.needs_peers() => self.peer_mode,
             _ => PeerMode::Listed,
         }

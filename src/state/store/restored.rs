@@ -105,6 +105,8 @@ impl Store {
         if present.own.ip.is_empty() || is_revoked {
             return;
         }
+        let own = Arc::clone(&present.own);
+        self.restore_state_access(cached.cluster_state.has_default_canary);
         self.gathered.take();
         if self.replicas.count().is_none() {
             self.replicas = cached.cluster_state.pod.replicas;
@@ -112,7 +114,7 @@ impl Store {
         self.state = Some(Arc::new(ClusterState {
             pod: LocalPod {
                 replicas: self.replicas,
-                ..LocalPod::clone(&present.own)
+                ..LocalPod::clone(&own)
             },
             // The current leader is unknown.
             election: Election::default(),

@@ -1,4 +1,5 @@
 mod binds;
+mod default_canary;
 mod env;
 mod files;
 mod local_pod;

@@ -35,6 +35,16 @@ fn replicas_must_choose_rollout_strategy() {
 }
 
 #[test]
+fn rollout_state_makes_canary_default() {
+    let checked = workload(3, "kubesup.dev/health-check: 'tcp://:80'");
+    assert_findings(&(checked + STATE), &[]);
+    assert_findings(
+        &(workload(3, "") + STATE),
+        &[("rollout-no-health-check", "kubesup.dev/rollout")],
+    );
+}
+
+#[test]
 fn replicas_need_service() {
     let deployment = |replicas| {
         let manifests = workload(replicas, "kubesup.dev/rollout: parallel");

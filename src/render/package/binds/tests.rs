@@ -69,6 +69,7 @@ fn metadata(exports: &[&str]) -> PackageMetadata {
 fn empty() -> ClusterState {
     ClusterState {
         omits_peers: false,
+        has_default_canary: false,
         watched: std::sync::Arc::default(),
         pod: LocalPod::default(),
         members: Arc::default(),

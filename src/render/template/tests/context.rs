@@ -53,6 +53,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
     let members = [member("0", true), member("1", false), member("2", false)];
     let state = ClusterState {
         omits_peers: false,
+        has_default_canary: false,
         watched: std::sync::Arc::default(),
         pod: LocalPod {
             name: "db-1".to_owned(),
