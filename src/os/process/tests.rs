@@ -266,14 +266,25 @@ fn does_not_signal_reaped_or_unrelated_processes() {
 #[test]
 fn environment_applies_overrides_and_removals() {
     with_processes(async |processes| {
-        let mut env = command("/usr/bin/env", &[]);
-        env.env = vec![("OWN".into(), "1".into()), ("SECRET".into(), "2".into())];
-        env.env_remove = vec!["SECRET".into()];
+        // The output reaches the log of the test run, so it must not list the caller's variables.
+        let mut env = sh("echo \"$OWN ${REMOVED-unset}\"");
+        env.env = vec![("OWN".into(), "1".into()), ("REMOVED".into(), "2".into())];
+        env.env_remove = vec!["REMOVED".into()];
         let exit = finished(&processes, &env).await;
-        let text = String::from_utf8(exit.stdout_tail).expect("text");
-        assert!(
-            text.contains("OWN=1\n") && !text.contains("SECRET"),
-            "{text}"
-        );
+        assert_eq!(exit.stdout_tail, b"1 unset\n");
+    });
+}
+
+#[test]
+fn environment_test_prints_no_variable_of_caller() {
+    with_processes(async |processes| {
+        let tests = std::env::current_exe().expect("the test executable");
+        let filter = "environment_applies_overrides_and_removals";
+        let script = "\"$0\" \"$1\" 2>&1 | grep -o -e CALLER_PASSWORD -e '1 passed'";
+        let tests = tests.to_str().expect("text");
+        let mut run = command("/bin/sh", &["-c", script, tests, filter]);
+        run.env = vec![("CALLER_PASSWORD".into(), "1".into())];
+        let exit = finished(&processes, &run).await;
+        assert_eq!(String::from_utf8_lossy(&exit.stdout_tail), "1 passed\n");
     });
 }
