@@ -181,6 +181,13 @@ impl Configuration {
                 self.demotion = Demotion::Due(term);
             }
             Input::CancelPromotion => self.interrupt_change(now),
+            Input::OutOfMemory(memory) => {
+                if let Some((update, error)) =
+                    self.updater.fail_check(memory, now, &mut self.outputs)
+                {
+                    self.reject(update, error, facts);
+                }
+            }
             Input::StopCheck => {
                 if self.updater.checking().is_some() {
                     self.interrupt(now);

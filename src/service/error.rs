@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::status::{Health, Status, health_line};
 use kubesup_lifecycle::{ExitCause, Notice, ReloadError};
 use kubesup_render::error::ConfigErrors;
@@ -90,11 +91,17 @@ impl CheckError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CheckExit {
     TimedOut(Duration),
-    Exited { code: i32, cause: ExitCause },
+    Exited {
+        code: i32,
+        cause: ExitCause,
+    },
+    /// The kernel killed another process of the container while the check tested an edit.
+    KilledOther(OutOfMemory),
 }
 
 impl fmt::Display for CheckError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const MEMORY_FIX: &str = "raise the container's memory limit, or remove the check";
         if self.is_leader {
             f.write_str("with the leader's files, ")?;
         }
@@ -108,10 +115,12 @@ impl fmt::Display for CheckError {
                 write!(f, "timed out after {timeout:?} and was killed")?;
             }
             CheckExit::Exited { code, cause } if cause.out_of_memory.is_some() => {
-                let exit = cause.with_code(code);
+                write!(f, "{}; {MEMORY_FIX}", cause.with_code(code))?;
+            }
+            CheckExit::KilledOther(memory) => {
                 write!(
                     f,
-                    "{exit}; raise the container's memory limit, or remove the check"
+                    "was running when the kernel killed another process: {memory}; {MEMORY_FIX}"
                 )?;
             }
             CheckExit::Exited { code, cause } if cause.signal.is_some() => {
@@ -138,7 +147,12 @@ pub(crate) enum UpdateError {
 impl UpdateError {
     /// Returns whether a retry can succeed without a change to the revision or the cluster state.
     pub(crate) fn is_temporary(&self) -> bool {
-        !matches!(self, UpdateError::Config(_))
+        match self {
+            UpdateError::Config(_) => false,
+            // Each retry could get the program killed again.
+            UpdateError::Check(error) => !matches!(error.exit, CheckExit::KilledOther(_)),
+            UpdateError::RenderTimeout(_) | UpdateError::Disk(_) => true,
+        }
     }
 
     /// Returns whether a template or the check has rejected the inputs, so that other inputs may succeed.

@@ -306,8 +306,8 @@ impl Jobs {
                 self.hooks_oom.poll();
                 self.oom.poll()
             }
-            // A script can exit with any status if the kernel kills its command.
-            Hook::Check if exit.code() != 0 => self.check_oom.poll(),
+            // A check can exit with any status if the kernel kills its command, or the program.
+            Hook::Check => self.check_oom.poll(),
             // A hook's OOM kill is also reported for the program, which may have lost processes too.
             _ if exit.code() == KILLED => self.hooks_oom.poll(),
             _ => None,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::{Command, Delivery, Event, Files, Lifecycle};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::{BasePackage, UserToml};
@@ -77,6 +78,8 @@ pub(crate) enum Input {
     CancelPromotion,
     /// The `check` hook must not delay a shutdown.
     StopCheck,
+    /// The kernel has killed the program for lack of memory.
+    OutOfMemory(OutOfMemory),
 }
 
 /// Whether a planned restart may begin.

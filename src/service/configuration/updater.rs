@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::{Event, Files};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::renderer::RenderedConfig;
@@ -18,7 +19,7 @@ use kubesup_state::{BoundGroup, ClusterState, Leader};
 use super::message::Output;
 use super::revisions::{Candidate, Revision};
 use crate::Write;
-use crate::error::{DiskError, RejectedBind, UpdateError};
+use crate::error::{CheckExit, DiskError, RejectedBind, UpdateError};
 use crate::request::{Purpose, RenderRequest};
 use crate::snapshot::RevisionInfo;
 
@@ -455,9 +456,14 @@ impl DiskUpdater {
         };
         let (mut update, mut write, _) = self.take_check()?;
         let error = match ended {
-            Ok(event) => {
-                check_hook::error(&write, &event, has_timed_out, secrets).map(UpdateError::Check)
-            }
+            Ok(event) => check_hook::error(
+                &write,
+                &event,
+                has_timed_out,
+                self.is_edit(&update),
+                secrets,
+            )
+            .map(UpdateError::Check),
             Err(errors) => Some(UpdateError::Disk(errors)),
         };
         if error.is_none() {
@@ -470,6 +476,33 @@ impl DiskUpdater {
             update.is_checked = true;
         }
         Some((update, write, error))
+    }
+
+    /// Cancels the running check of an edit after an OOM kill of the program, and returns its update and its error.
+    ///
+    /// The end of the check can be too late, because the program's exit can shut kubesup down.
+    pub(crate) fn fail_check(
+        &mut self,
+        memory: OutOfMemory,
+        now: Duration,
+        outputs: &mut Vec<Output>,
+    ) -> Option<(DiskUpdate, UpdateError)> {
+        let Work::Checking(update, write, Some(_)) = &self.work else {
+            return None;
+        };
+        if !self.is_edit(update) {
+            return None;
+        }
+        let error = check_hook::describe(write, CheckExit::KilledOther(memory), Vec::new());
+        Some((self.cancel(now, outputs)?, UpdateError::Check(error)))
+    }
+
+    /// Returns whether the update replaces the files on disk with those of other ConfigMaps.
+    ///
+    /// A first start, a Secret and the endpoints have no fallback, so they proceed if their check passes.
+    fn is_edit(&self, update: &DiskUpdate) -> bool {
+        let candidate = update.candidate.as_ref();
+        self.on_disk.is_some() && candidate.is_some_and(Candidate::has_config_maps)
     }
 
     /// Keeps a valid update until [`DiskUpdater::take_postponed`] is called.

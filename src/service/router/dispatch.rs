@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kubesup_lifecycle::{CleanupScope, Command, Drained, Event, Notice};
 use kubesup_rollout::Grant;
-use kubesup_settings::Hook;
+use kubesup_settings::{Hook, signal};
 use kubesup_state::{Part, Progress};
 
 use super::Service;
@@ -237,6 +237,17 @@ impl Service {
 
     /// Sends an event to the lifecycle, and routes its commands.
     pub(super) fn feed(&mut self, event: Event) {
+        if let Event::Ended {
+            job: Hook::Run,
+            code,
+            cause,
+            ..
+        } = &event
+            && *code == 128 + signal::KILL
+            && let Some(memory) = cause.out_of_memory
+        {
+            self.configure(configuration::Input::OutOfMemory(memory));
+        }
         let mut next = Some(event);
         while let Some(event) = next.take() {
             let commands = self.lifecycle.step(event.clone(), self.clocks.lifecycle);

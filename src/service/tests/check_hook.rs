@@ -1,5 +1,7 @@
 //! Tests the `check` hook and the actions that bypass it.
 
+use kubesup_lifecycle::exit::OutOfMemory;
+use kubesup_lifecycle::{Event, ExitCause};
 use kubesup_render::package::Source;
 use kubesup_settings::Hook;
 use kubesup_settings::Key;
@@ -353,4 +355,59 @@ fn exit_of_program_cancels_repeated_check() {
     assert!(simulator.killed.contains(&Hook::Check));
     simulator.end_check(137, &[]);
     assert_eq!(simulator.service.snapshot().check_failure(), None);
+}
+
+/// Returns the exit of a job during which the kernel killed a process.
+fn ended_with_oom_kill(job: Hook, code: i32) -> Event {
+    let memory = OutOfMemory {
+        kills: 1,
+        limit: Some(64 << 20),
+    };
+    let cause = ExitCause {
+        out_of_memory: Some(memory),
+        ..ExitCause::default()
+    };
+    Event::Ended {
+        job,
+        code,
+        output: Vec::new(),
+        cause,
+    }
+}
+
+#[test]
+fn oom_kill_during_passing_check_rejects_edit() {
+    for is_program in [true, false] {
+        let mut simulator = running();
+        let files = simulator.disk.clone();
+        simulator.see_config("b");
+        simulator.advance(S);
+        assert!(simulator.service.snapshot().checking);
+        if is_program {
+            simulator.send(Input::Lifecycle(ended_with_oom_kill(Hook::Run, 137)));
+            assert!(simulator.service.snapshot().revisions.is_rejected);
+        }
+        simulator.send(Input::Checked(Ok(ended_with_oom_kill(Hook::Check, 0))));
+        let errors = format!("{:?}", simulator.service.snapshot().config_errors);
+        assert!(
+            errors.contains("killed another process: out of memory (limit 64Mi)"),
+            "{errors}"
+        );
+
+        let checks = simulator.checks.len();
+        simulator.advance(120 * S);
+        assert_eq!(
+            simulator.checks.len(),
+            checks,
+            "a retry could kill the program again"
+        );
+        assert_eq!(simulator.disk, files);
+    }
+}
+
+#[test]
+fn oom_kill_during_passing_check_permits_first_start() {
+    let mut simulator = checked(&[]);
+    simulator.send(Input::Checked(Ok(ended_with_oom_kill(Hook::Check, 0))));
+    assert_eq!(simulator.started, [Hook::Run]);
 }

@@ -83,3 +83,39 @@ fn oom_kill_of_check_names_memory_limit() {
         assert_eq!(kubesup.main_pid(), pid);
     }
 }
+
+#[test]
+#[ignore = "needs root and cgroups: run make test-system"]
+fn check_that_gets_program_killed_rejects_edit() {
+    let cgroup = Cgroup::with_memory_limit("victim", "64M");
+    let enter = cgroup.enter_script();
+    // Each `dd` fills a buffer and blocks. Only one fits, and the kernel prefers to kill the program.
+    let program = "echo 1000 > /proc/self/oom_score_adj; mkfifo $DIR/pipe$$; exec 3<>$DIR/pipe$$; \
+                   exec dd if=/dev/zero bs=36M >&3";
+    let check = "sh -c 'grep -q small $DIR/app || dd if=/dev/zero of=/dev/null bs=36M count=1'";
+    let pod = FilesPod::new("small", json!({"kubesup.dev/check": check}));
+    let kubesup = pod
+        .kubesup()
+        .under(&["sh", "-c", &enter, "sh"])
+        .command(&["sh", "-c", program])
+        .start();
+    let status = format!("/proc/{}/status", kubesup.main_pid());
+    let kibibytes = || {
+        let text = fs::read_to_string(&status).expect("a running program");
+        let mut words = text.split_once("RssAnon:")?.1.split_whitespace();
+        words.next()?.parse::<usize>().ok()
+    };
+    wait_until("the program has filled its buffer", kibibytes, |it| {
+        *it >= Some(36 << 10)
+    });
+    pod.edit("large");
+    let report = kubesup.wait_readyz("the check command");
+    let reason =
+        "killed another process: out of memory (limit 64Mi); raise the container's memory limit";
+    assert!(report.contains(reason), "{report}");
+    wait_until(
+        "the previous file is back",
+        || kubesup.read("files/app"),
+        |it| it == "small",
+    );
+}

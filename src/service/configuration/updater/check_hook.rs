@@ -12,10 +12,13 @@ use crate::error::{CheckError, CheckExit};
 const MAX_OUTPUT_BYTES: usize = 700;
 
 /// Returns the reason for a rejection, or `None` if the hook succeeded.
+///
+/// If the hook tests an edit, an OOM kill of any process is a failure too.
 pub(super) fn error(
     write: &Write,
     ended: &Event,
     has_timed_out: bool,
+    is_edit: bool,
     known: &Secrets,
 ) -> Option<CheckError> {
     let Event::Ended {
@@ -29,22 +32,28 @@ pub(super) fn error(
     };
     let exit = if has_timed_out {
         CheckExit::TimedOut(write.settings.check_timeout)
-    } else if *code == 0 {
-        return None;
-    } else {
+    } else if *code != 0 {
         CheckExit::Exited {
             code: *code,
             cause: *cause,
         }
+    } else if is_edit {
+        CheckExit::KilledOther(cause.out_of_memory?)
+    } else {
+        return None;
     };
-    let output = shown_output(write, output, known);
-    Some(CheckError {
+    Some(describe(write, exit, shown_output(write, output, known)))
+}
+
+/// Returns the error of a check that tested the staged files of `write`.
+pub(super) fn describe(write: &Write, exit: CheckExit, output: Vec<String>) -> CheckError {
+    CheckError {
         is_setting: write.settings.check.is_some(),
         is_leader: write.config.staged.first().is_some_and(|it| it.is_leader),
         exit,
         output,
         blank_ports: write.config.blank_ports.clone(),
-    })
+    }
 }
 
 /// Returns the last lines of the hook's output, with staging paths made relative to the service directory.
