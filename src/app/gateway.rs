@@ -6,7 +6,7 @@ use kubesup_cluster::freshness::Freshness;
 use kubesup_http::auth::Access;
 use kubesup_http::status::{WatchAge, Watches};
 use kubesup_http::tls::Tls;
-use kubesup_http::{Gateway, Redaction};
+use kubesup_http::{Gateway, Loopback, Redaction};
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
 use kubesup_settings::Settings;
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::source::StateSource;
-use super::{ProcessEnv, StartError};
+use super::{ProcessEnv, StartError, hosts};
 
 /// If this variable is not empty, the gateway redacts the configuration, as in Habitat.
 const REDACT_VARIABLE: &str = "HAB_FEAT_REDACT_HTTP";
@@ -54,6 +54,7 @@ impl GatewaySources {
             watches: self.watches,
             pod: self.pod,
             access: None,
+            loopback: Loopback::Trusted,
             tls: None,
             redaction: Redaction::Plain,
         }
@@ -93,6 +94,7 @@ impl GatewaySources {
             watches: self.watches,
             pod: self.pod,
             access,
+            loopback: loopback(source),
             tls,
             redaction: if redact.is_empty() {
                 Redaction::Plain
@@ -100,6 +102,16 @@ impl GatewaySources {
                 Redaction::Redacted
             },
         })
+    }
+}
+
+/// Returns the processes that can connect from the loopback address.
+fn loopback(source: &StateSource) -> Loopback {
+    match source {
+        StateSource::Manifests { .. } => Loopback::Trusted,
+        _ if hosts::is_host_network() => Loopback::Node,
+        // A Pod that mounts its own hosts file lacks the kubelet's header.
+        StateSource::Cluster { .. } | StateSource::NoCluster { .. } => Loopback::FromPod,
     }
 }
 

@@ -1,22 +1,17 @@
 //! Authenticates requests with the bearer token in `HAB_SUP_GATEWAY_AUTH_TOKEN`. Probe paths need no token.
 //!
-//! Also decides which clients may read configuration values and private text.
-//!
 //! Stores only an HMAC of the token and compares in constant time.
 
-use std::convert::Infallible;
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use axum::extract::{FromRequestParts, Request, State};
+use axum::extract::{Request, State};
 use axum::middleware::Next;
-use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
 use kubesup_settings::keys::TOKEN_VARIABLE;
-use kubesup_settings::private::Audience;
 use ring::hmac;
 
+use super::client::Peer;
 use super::reply::{self, HttpResponse};
 
 /// Paths that need no token, because kubelet probes do not send a token by default.
@@ -72,15 +67,6 @@ impl Access {
         }))
     }
 
-    /// Returns the level of detail for this request on an unauthenticated path.
-    pub(super) fn detail_for(&self, headers: &HeaderMap) -> Detail {
-        if self.permits(headers) {
-            Detail::All
-        } else {
-            Detail::ResultOnly
-        }
-    }
-
     /// Accepts only a header with exactly two words: `Bearer` (case-sensitive) and the token.
     fn permits(&self, headers: &HeaderMap) -> bool {
         let Some(value) = headers.get(header::AUTHORIZATION) else {
@@ -105,24 +91,6 @@ impl fmt::Debug for Access {
     }
 }
 
-/// Returns whether a peer is in this Pod, as with `kubectl port-forward`. Other loopback addresses do not count,
-/// because Istio forwards requests from other Pods with the source address 127.0.0.6.
-pub(super) fn is_localhost(peer: IpAddr) -> bool {
-    let peer = peer.to_canonical();
-    peer == Ipv4Addr::LOCALHOST || peer == Ipv6Addr::LOCALHOST
-}
-
-/// Extracts the audience of a response, which is the public unless a request extension specifies otherwise.
-pub(super) struct Client(pub(super) Audience);
-
-impl<S: Sync> FromRequestParts<S> for Client {
-    type Rejection = Infallible;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Client, Infallible> {
-        Ok(Client(parts.extensions.get().copied().unwrap_or_default()))
-    }
-}
-
 /// Rejects unauthorized requests with 401. Like Habitat, sends no challenge, and no body on Habitat-compatible paths.
 pub(super) async fn authenticate(
     State(access): State<Arc<Access>>,
@@ -131,7 +99,7 @@ pub(super) async fn authenticate(
 ) -> HttpResponse {
     let has_token = access.permits(request.headers());
     if has_token {
-        request.extensions_mut().insert(Audience::Trusted);
+        request.extensions_mut().insert(Peer::Authenticated);
     }
     let path = request.uri().path();
     if has_token || OPEN.contains(&path) {
@@ -219,20 +187,5 @@ mod tests {
     fn debug_output_omits_token() {
         let access = Access::with_token(b"secret").expect("usable");
         assert!(!format!("{access:?}").contains("secret"));
-    }
-
-    #[test]
-    fn only_localhost_is_local() {
-        let is_local = |peer: &str| is_localhost(peer.parse().expect("an address"));
-        assert!(
-            ["127.0.0.1", "::1", "::ffff:127.0.0.1"]
-                .into_iter()
-                .all(is_local)
-        );
-        assert!(
-            !["127.0.0.6", "::6", "10.0.0.1", "::ffff:10.0.0.1"]
-                .into_iter()
-                .any(is_local)
-        );
     }
 }

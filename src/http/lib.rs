@@ -4,6 +4,7 @@
 
 pub mod auth;
 mod census;
+mod client;
 mod connection_limit;
 #[cfg(test)]
 #[path = "../../tests/support/contract.rs"]
@@ -37,6 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Access;
+pub use client::Loopback;
 use connection_limit::ConnectionLimits;
 pub use control::ControlMessage;
 use host::AllowedHosts;
@@ -60,8 +62,10 @@ pub struct Gateway {
     pub metrics: Metrics,
     /// The freshness of the watches.
     pub watches: Watches,
-    /// The bearer token check. `None` allows all clients.
+    /// The bearer token check. Without one, the network gets only the probes, the metrics and `/services`.
     pub access: Option<Access>,
+    /// The processes that can connect from the loopback address.
+    pub loopback: Loopback,
     /// Whether responses are redacted.
     pub redaction: Redaction,
     /// The TLS configuration. `None` serves plain HTTP.
@@ -118,7 +122,7 @@ impl Gateway {
         let access = self.access.clone().map(Arc::new);
         let tls = self.tls.take();
         let pod = Arc::clone(&self.pod);
-        let responses = Arc::new(Responses::new(self, access.clone(), limits));
+        let responses = Arc::new(Responses::new(self, limits));
         (routes::router(responses, access, hosts, pod), tls)
     }
 
@@ -129,7 +133,7 @@ impl Gateway {
         limits: ConnectionLimits,
     ) -> MeteredRouter {
         let pod = Arc::clone(&self.pod);
-        let responses = Arc::new(Responses::new(self, None, limits));
+        let responses = Arc::new(Responses::new(self, limits));
         let mut counted = routes::router(Arc::clone(&responses), None, None, pod);
         counted.router = counted
             .router

@@ -122,7 +122,7 @@ pub fn report(checks: &[Check], audience: Audience) -> String {
     report
 }
 
-/// Returns the report's last line, which is all that unauthenticated clients receive.
+/// Returns the report's last line, which is all that the network receives without the token.
 pub fn summary(checks: &[Check]) -> String {
     let summary = if is_ready(checks) { "passed" } else { "failed" };
     format!("readyz check {summary}\n")

@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use axum::body::Bytes;
-use http::HeaderMap;
 use kubesup_lifecycle::status::Status;
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
@@ -12,8 +11,9 @@ use kubesup_service::snapshot::{CurrentConfig, Snapshot};
 use kubesup_settings::private::Audience;
 use tokio::sync::watch;
 
-use super::auth::{Access, Detail};
+use super::auth::Detail;
 use super::census::Census;
+use super::client::{Loopback, Peer};
 use super::connection_limit::ConnectionLimits;
 use super::health::{self, HealthKey};
 use super::history::{ChangeDetail, HistoryQuery};
@@ -33,7 +33,8 @@ pub(super) struct Responses {
     pub(super) metrics: Metrics,
     watches: Watches,
     redaction: Redaction,
-    access: Option<Arc<Access>>,
+    requires_token: bool,
+    loopback: Loopback,
     /// The start time of kubesup, in Unix seconds.
     started_at: u64,
     /// The response cache. The lock is never held across an await.
@@ -46,7 +47,6 @@ struct ResponseCache {
     public: AudienceCache,
     trusted: AudienceCache,
     members: CachedResponse<members::MembersKey>,
-    metrics: CachedResponse<()>,
     health: CachedResponse<HealthKey>,
 }
 
@@ -56,6 +56,7 @@ struct AudienceCache {
     documents: [CachedResponse<DocumentKey>; Document::COUNT],
     status: CachedResponse<()>,
     history: CachedResponse<u64>,
+    metrics: CachedResponse<()>,
 }
 
 impl ResponseCache {
@@ -99,18 +100,15 @@ impl Document {
 }
 
 impl Responses {
-    pub(super) fn new(
-        gateway: Gateway,
-        access: Option<Arc<Access>>,
-        limits: ConnectionLimits,
-    ) -> Self {
+    pub(super) fn new(gateway: Gateway, limits: ConnectionLimits) -> Self {
         Responses {
             snapshots: gateway.snapshots.clone(),
             streams: Streams::new(gateway.snapshots, gateway.metrics.clone(), limits),
             metrics: gateway.metrics,
             watches: gateway.watches,
             redaction: gateway.redaction,
-            access,
+            requires_token: gateway.access.is_some(),
+            loopback: gateway.loopback,
             started_at: u64::try_from(clock::wall().as_second()).unwrap_or_default(),
             cache: Mutex::default(),
         }
@@ -145,10 +143,18 @@ impl Responses {
         }
     }
 
-    /// Returns the level of detail for this request on an unauthenticated path.
-    pub(super) fn detail_for(&self, headers: &HeaderMap) -> Detail {
-        let access = self.access.as_ref();
-        access.map_or(Detail::All, |access| access.detail_for(headers))
+    /// Returns whether a client gets configuration values and private text.
+    pub(super) fn audience(&self, peer: Peer) -> Audience {
+        peer.audience(self.loopback, &self.snapshots.borrow())
+    }
+
+    /// Returns the level of detail for a client on a probe path.
+    pub(super) fn detail_for(&self, peer: Peer) -> Detail {
+        match peer {
+            Peer::Network => Detail::ResultOnly,
+            Peer::Localhost if self.requires_token => Detail::ResultOnly,
+            Peer::Localhost | Peer::Authenticated => Detail::All,
+        }
     }
 
     fn cache(&self) -> MutexGuard<'_, ResponseCache> {
@@ -235,14 +241,14 @@ impl Responses {
     }
 
     /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.
-    pub(super) fn scrape(&self) -> Bytes {
+    pub(super) fn scrape(&self, audience: Audience) -> Bytes {
         let build = || {
             (
                 (),
-                telemetry::text(&self.metrics, &self.snapshot(), &self.watches),
+                telemetry::text(&self.metrics, &self.snapshot(), &self.watches, audience),
             )
         };
-        self.cache().metrics.get(|()| false, build)
+        self.cache().of(audience).metrics.get(|()| false, build)
     }
 
     /// Returns `…/health`.

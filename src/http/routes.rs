@@ -15,7 +15,8 @@ use kubesup_os::clock;
 use kubesup_os::metrics::CONTENT_TYPE;
 use kubesup_settings::private::Audience;
 
-use super::auth::{self, Access, Client, Detail};
+use super::auth::{self, Access, Detail};
+use super::client::{Client, Peer};
 use super::history::HistoryQuery;
 use super::host::AllowedHosts;
 use super::reply::{self, HttpResponse, JSON, TEXT};
@@ -65,6 +66,7 @@ pub(super) fn router(
     metrics.init_routes(&ROUTES);
     metrics.init_routes(&[OTHER]);
     let mut router = router.fallback(not_found).with_state(responses);
+    let requires_token = access.is_some();
     // A layer adds about 5% to each request, so add the layer only if needed.
     if let Some(access) = access {
         let auth_layer = middleware::from_fn_with_state(access, auth::authenticate);
@@ -75,6 +77,7 @@ pub(super) fn router(
         router,
         metrics,
         hosts,
+        requires_token,
         pod,
     }
 }
@@ -110,13 +113,13 @@ async fn not_found(uri: Uri) -> HttpResponse {
     reply::empty(StatusCode::NOT_FOUND)
 }
 
-/// Always returns 200, as the probes in Habitat's manifests expect. Omits the service group without the token.
-async fn root(State(responses): Shared, headers: HeaderMap) -> HttpResponse {
+/// Always returns 200, as the probes in Habitat's manifests expect. Omits the service group for the network.
+async fn root(State(responses): Shared, peer: Peer, headers: HeaderMap) -> HttpResponse {
     let accepts = accept(&headers);
     if accepts.contains("text/html") {
         return page::response();
     }
-    let line = page::line(&responses.snapshot(), responses.detail_for(&headers));
+    let line = page::line(&responses.snapshot(), responses.detail_for(peer));
     reply::probe(reply::native(StatusCode::OK, TEXT, line.into()))
 }
 
@@ -131,12 +134,12 @@ async fn livez(RawQuery(query): RawQuery) -> HttpResponse {
     reply::probe(reply::native(StatusCode::OK, TEXT, body))
 }
 
-/// Omits the reasons without the token, because they name peers, objects and keys.
+/// Omits the reasons for the network, because they name peers, objects and keys.
 async fn readyz(
     State(responses): Shared,
     Client(audience): Client,
     RawQuery(query): RawQuery,
-    headers: HeaderMap,
+    peer: Peer,
 ) -> HttpResponse {
     let checks = readiness::checks(&responses.snapshot());
     let ready = readiness::is_ready(&checks);
@@ -147,7 +150,7 @@ async fn readyz(
     };
     let body = if ready && !is_verbose(query.as_deref()) {
         "ok".to_owned()
-    } else if responses.detail_for(&headers) == Detail::All {
+    } else if responses.detail_for(peer) == Detail::All {
         readiness::report(&checks, audience)
     } else {
         readiness::summary(&checks)
@@ -182,8 +185,8 @@ async fn census(State(responses): Shared, Client(audience): Client) -> HttpRespo
     reply::document(responses.document(Document::Census, audience))
 }
 
-async fn metrics(State(responses): Shared) -> HttpResponse {
-    reply::with(StatusCode::OK, CONTENT_TYPE, responses.scrape())
+async fn metrics(State(responses): Shared, Client(audience): Client) -> HttpResponse {
+    reply::with(StatusCode::OK, CONTENT_TYPE, responses.scrape(audience))
 }
 
 fn accept(headers: &HeaderMap) -> &str {

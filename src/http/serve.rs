@@ -18,7 +18,6 @@ use http::{Method, Request, StatusCode};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use kubesup_settings::private::Audience;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -27,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 use tracing::{debug, warn};
 
+use super::client::{self, Peer};
 use super::connection_limit::{ConnectionLimits, ConnectionSlots, FirstStep, Slot};
 use super::control::ControlMessage;
 use super::control_socket::Socket;
@@ -35,7 +35,7 @@ use super::reply::HttpResponse;
 use super::telemetry::{MeteredFuture, MeteredRouter};
 use super::tls::Tls;
 use super::write_timeout::{Stream, WRITE_TIMEOUT, WriteTimeout};
-use super::{Gateway, auth, host, stream};
+use super::{Gateway, host, stream};
 
 /// Timeout for a client's TLS handshake, for its request headers, and for an idle keep-alive connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -203,9 +203,9 @@ impl Acceptor<'_> {
             });
         }
         let origin = match &stream {
-            Either::Right(_) => Origin::ControlSocket,
-            Either::Left(_) if auth::is_localhost(peer.ip()) => Origin::Localhost,
-            Either::Left(_) => Origin::Network,
+            Either::Right(_) => Peer::Authenticated,
+            Either::Left(_) if client::is_localhost(peer.ip()) => Peer::Localhost,
+            Either::Left(_) => Peer::Network,
         };
         let service = ConnectionService {
             counted: self.service.clone(),
@@ -306,18 +306,10 @@ pub(super) fn set_stall_timeout(stream: &TcpStream) {
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
 }
 
-/// Where a connection comes from.
-#[derive(Debug, Clone, Copy)]
-enum Origin {
-    ControlSocket,
-    Localhost,
-    Network,
-}
-
 /// The HTTP service for one connection.
 struct ConnectionService {
     counted: MeteredRouter,
-    origin: Origin,
+    origin: Peer,
     slot: Arc<Slot>,
     queue: Arc<FairQueue>,
 }
@@ -328,15 +320,12 @@ impl hyper::service::Service<Request<Incoming>> for ConnectionService {
     type Future = ResponseFuture;
 
     fn call(&self, mut request: Request<Incoming>) -> ResponseFuture {
-        let is_trusted = match self.origin {
-            Origin::ControlSocket => true,
+        let peer = match self.origin {
             // With DNS rebinding, any website can reach a port-forward, but only under the website's own name.
-            Origin::Localhost => host::names_loopback(&request),
-            Origin::Network => false,
+            Peer::Localhost if !host::names_loopback(&request) => Peer::Network,
+            origin => origin,
         };
-        if is_trusted {
-            request.extensions_mut().insert(Audience::Trusted);
-        }
+        request.extensions_mut().insert(peer);
         self.slot.request_received(Instant::now());
         // A HEAD response has no stream and does not count against the stream limit, so it must stay evictable.
         let streaming = request.method() == Method::GET && request.uri().path() == stream::PATH;

@@ -1,5 +1,6 @@
 //! Serves `/metrics` and records request counts and durations. Labels use the route pattern, never the raw path.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,13 +14,15 @@ use http::Request;
 use kubesup_lifecycle::status::Health;
 use kubesup_os::metrics::{GaugeValues, Metrics, ResourceUsage};
 use kubesup_service::snapshot::{RevisionInfo, RevisionStates, Snapshot, TrackedRevisions};
+use kubesup_settings::private::Audience;
 use tokio::time::Instant;
 use tower::Service;
 
+use super::client::Peer;
 use super::host::{self, AllowedHosts};
 use super::readiness;
 use super::reply::HttpResponse;
-use super::status::Watches;
+use super::status::{WatchAge, Watches};
 use super::stream;
 
 /// The route patterns for the `path` label. The first matching pattern is used.
@@ -56,6 +59,8 @@ pub(super) struct MeteredRouter {
     /// In an `Arc`, because each request clones this field and cloning `Metrics` clones every metric.
     pub(super) metrics: Arc<Metrics>,
     pub(super) hosts: Option<AllowedHosts>,
+    /// Whether the router checks a token, which then replaces the check of the client's origin.
+    pub(super) requires_token: bool,
     /// This Pod, such as `shop/demo-0`.
     pub(super) pod: Arc<str>,
 }
@@ -74,9 +79,13 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> MeteredFuture {
-        let rejection = self.hosts.and_then(|hosts| hosts.rejection(&request));
+        let route = route(request.uri().path());
+        let mut rejection = self.hosts.and_then(|hosts| hosts.rejection(&request));
+        if !self.requires_token {
+            rejection = rejection.or_else(|| Peer::of(request.extensions()).rejection(route));
+        }
         MeteredFuture {
-            route: route(request.uri().path()),
+            route,
             begin: Instant::now(),
             response: match rejection.or_else(|| host::misdirected(&request, &self.pod)) {
                 Some(rejection) => Either::Right(ready_with(Ok(rejection))),
@@ -128,13 +137,42 @@ fn route(path: &str) -> &'static str {
 }
 
 /// Returns the body of a scrape.
-pub(super) fn text(metrics: &Metrics, snapshot: &Snapshot, watches: &Watches) -> Bytes {
+pub(super) fn text(
+    metrics: &Metrics,
+    snapshot: &Snapshot,
+    watches: &Watches,
+    audience: Audience,
+) -> Bytes {
+    let watches = match audience {
+        Audience::Public => without_names(watches.sample()),
+        Audience::Trusted => watches.sample(),
+    };
     metrics.text(&gauge_values(snapshot, watches)).into()
+}
+
+/// Merges the watches of all ConfigMaps into one, and those of all Secrets, so that no label has their names.
+fn without_names(watches: Vec<WatchAge>) -> Vec<WatchAge> {
+    let mut merged = BTreeMap::<String, WatchAge>::new();
+    for mut watch in watches {
+        match watch.resource {
+            "configmaps" => "ConfigMaps".clone_into(&mut watch.watch),
+            "secrets" => "Secrets".clone_into(&mut watch.watch),
+            _ => {}
+        }
+        if let Some(sum) = merged.get_mut(&watch.watch) {
+            sum.age = sum.age.max(watch.age);
+            sum.relists += watch.relists;
+            sum.errors += watch.errors;
+        } else {
+            merged.insert(watch.watch.clone(), watch);
+        }
+    }
+    merged.into_values().collect()
 }
 
 const HEALTH: [&str; 4] = ["ok", "warning", "critical", "unknown"];
 
-fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
+fn gauge_values<'a>(snapshot: &Snapshot, watches: Vec<WatchAge>) -> GaugeValues<'a> {
     let health = match snapshot.status.health {
         Health::Ok => "ok",
         Health::Warning => "warning",
@@ -158,7 +196,6 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
             }
         }
     }
-    let watches = watches.sample().into_iter();
     let service = snapshot.config.as_ref();
     let leader = service.and_then(|service| service.cluster_state.election.leader.as_ref());
     let checks = readiness::checks(snapshot);
@@ -184,6 +221,7 @@ fn gauge_values<'a>(snapshot: &Snapshot, watches: &Watches) -> GaugeValues<'a> {
             .map(|check| (check.name.as_str(), check.reasons.is_empty()))
             .collect(),
         watches: watches
+            .into_iter()
             .map(|watch| {
                 let age = watch.age.map(|age| age.as_secs_f64());
                 (watch.watch, age, watch.relists, watch.errors)

@@ -23,7 +23,7 @@ use crate::auth::Access;
 use crate::connection_limit::ConnectionLimits;
 use crate::status::{WatchAge, Watches};
 use crate::telemetry::MeteredRouter;
-use crate::{Gateway, Redaction};
+use crate::{Gateway, Loopback, Redaction};
 
 /// The HTTP API for one snapshot, without a listener.
 pub struct Api {
@@ -43,6 +43,7 @@ impl Api {
             watches: pod_watch(),
             access: Access::with_token(token).expect("a valid token"),
             redaction: Redaction::Plain,
+            loopback: Loopback::FromPod,
             tls: None,
         };
         Api {

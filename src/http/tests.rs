@@ -1,6 +1,7 @@
 //! Tests the routes, status codes and checks by calling the router directly.
 
 mod browsers;
+mod clients;
 mod eviction;
 mod limits;
 mod native;
@@ -18,7 +19,6 @@ use http::{Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use kubesup_os::metrics::Metrics;
 use kubesup_service::snapshot::Snapshot;
-use kubesup_settings::private::Audience;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -26,13 +26,14 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use super::auth::Access;
+use super::client::Peer;
 use super::connection_limit::ConnectionLimits;
 use super::status::{WatchAge, Watches};
 use super::telemetry::MeteredRouter;
 pub(super) use super::test_support::fixture;
 use super::test_support::pod_watch;
 use super::tls::Tls;
-use super::{Gateway, Redaction, serve};
+use super::{Gateway, Loopback, Redaction, serve};
 
 /// A router that serves one snapshot.
 struct TestRouter {
@@ -105,6 +106,7 @@ impl TestRouter {
             watches,
             access: token.and_then(|token| Access::with_token(token).expect("usable")),
             redaction,
+            loopback: Loopback::FromPod,
             tls: None,
         };
         TestRouter {
@@ -115,9 +117,9 @@ impl TestRouter {
         }
     }
 
-    /// Sends a request as a client on localhost.
+    /// Sends a request as a client on localhost, unless the request specifies its origin.
     async fn send(&self, mut request: Request<Body>) -> TestResponse {
-        request.extensions_mut().insert(Audience::Trusted);
+        request.extensions_mut().get_or_insert(Peer::Localhost);
         let response = self
             .router
             .clone()
@@ -200,6 +202,7 @@ pub(super) async fn while_serving<T>(tls: Option<Tls>, act: impl AsyncFnOnce(u16
         metrics: Metrics::new(),
         watches: Watches::new(Vec::new),
         access: None,
+        loopback: Loopback::FromPod,
         redaction: Redaction::Plain,
         tls,
     };

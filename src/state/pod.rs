@@ -39,6 +39,9 @@ pub struct LocalPod {
     pub subdomain: Option<String>,
     /// `spec.nodeName`.
     pub node_name: String,
+    /// `spec.hostNetwork`.
+    #[serde(skip)]
+    pub host_network: bool,
     /// `metadata.labels`, without `kubesup.dev/role`, which kubesup writes itself.
     pub labels: BTreeMap<String, String>,
     /// `metadata.annotations`, without `kubectl.kubernetes.io/last-applied-configuration`.
@@ -210,6 +213,7 @@ impl LocalPod {
                         .filter(|name| validate::is_name(name))
                 })
                 .unwrap_or_default(),
+            host_network: has_host_network(pod),
             labels,
             annotations,
             grace_seconds: pod
@@ -312,6 +316,11 @@ pub fn containers(pod: &Pod) -> impl Iterator<Item = &ApiContainer> {
         let init = spec.init_containers.iter().flatten();
         spec.containers.iter().chain(init)
     })
+}
+
+/// Returns whether the Pod shares its addresses and ports with the node.
+pub fn has_host_network(pod: &Pod) -> bool {
+    pod.spec.as_ref().and_then(|spec| spec.host_network) == Some(true)
 }
 
 /// Returns whether any container gets an environment variable from a Secret.

@@ -16,21 +16,53 @@ fn pod(name: &str) -> Builder {
         .command(&["sleep", "1000"])
 }
 
+/// Gives a Pod the hosts file that the kubelet writes for `hostNetwork`. The file is stored in `dir`.
+fn with_host_network(pod: Builder, dir: &TestDir) -> Builder {
+    const MOUNT: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
+    dir.write("hosts", "# Kubernetes-managed hosts file (host network).\n");
+    let hosts = dir.path().join("hosts").display().to_string();
+    pod.under(&["unshare", "--mount", "/bin/sh", "-c", MOUNT, &hosts])
+}
+
+#[test]
+#[ignore = "needs root: run make test-system"]
+fn node_processes_get_no_values_and_no_output() {
+    let dir = TestDir::new();
+    let kubesup = with_host_network(pod("agent"), &dir)
+        .env("KUBESUP_CFG", "password = 'hunter2-value'")
+        .flag("--health-check", "exec:sh -c 'echo hunter2 output; exit 2'")
+        .start();
+    kubesup.wait_readyz("<hidden, see the log>");
+    let service = "/services/agent/default";
+    let [config, health] = ["config", "health"].map(|it| format!("{service}/{it}"));
+    for path in [
+        "/services",
+        "/census",
+        "/v1/status",
+        "/v1/history",
+        "/v1/config",
+        &config,
+        &health,
+    ] {
+        let (status, body) = kubesup.get(path);
+        assert!(
+            status != 403 && !body.contains("hunter2"),
+            "{path}: {status} {body}"
+        );
+    }
+    assert_eq!(kubesup.get(&config).1, "null");
+}
+
 #[test]
 #[ignore = "needs root: run make test-system"]
 fn new_pod_runs_program_and_waits_for_port() {
-    const MOUNT: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
     let dir = TestDir::new();
-    dir.write("hosts", "# Kubernetes-managed hosts file (host network).\n");
-    let hosts = dir.path().join("hosts").display().to_string();
     let port = Port::reserve();
     let mut old = pod("old").spawn_at(&port.address());
     let get = |path| http_get(&port.address(), path).map_or(0, |(status, _)| status);
     wait_until("the old Pod serves", || get("/readyz"), |it| *it == 200);
 
-    let new = pod("new")
-        .under(&["unshare", "--mount", "/bin/sh", "-c", MOUNT, &hosts])
-        .spawn_at(&port.address());
+    let new = with_host_network(pod("new"), &dir).spawn_at(&port.address());
     wait_until(
         "the new Pod is ready",
         || new.run_subcommand(&["probe", "/readyz"]),

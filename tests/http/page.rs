@@ -238,7 +238,10 @@ fn check_group_with_leader() {
     );
     let status: Value = wait_until(
         "the edit is applied",
-        || serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON"),
+        || {
+            serde_json::from_str(&kubesup.run_subcommand(&["status", "-ojson"]).stdout)
+                .expect("JSON")
+        },
         |it: &Value| it["revisions"]["applied"]["id"] == it["revisions"]["latest"]["id"],
     );
     let revision = status["revisions"]["applied"]["id"].as_str();
@@ -281,21 +284,25 @@ fn check_group_with_leader() {
     }
 
     drop(browser);
-    check_page_at_pod_address(&namespace, greeting);
+    check_page_at_pod_address(greeting);
 }
 
-/// Checks that an untrusted browser gets no values, and no output of the health check or of a failed check.
-fn check_page_at_pod_address(namespace: &Namespace<'_>, greeting: &str) {
+/// Checks that a browser on the network gets only the readiness.
+fn check_page_at_pod_address(greeting: &str) {
     let browser = Browser::at(&format!("{}:9632", address_of(0)));
-    browser.wait_text("#config", "Redacted");
-    browser.wait_text("#health", "<hidden, see the log>");
-    namespace.config_map("demo-config", json!({"greeting": "geheim"}));
-    browser.wait_text("#failure", "kubectl logs -n web demo-0");
+    browser.wait_text("#readiness", "READY");
+    browser.wait_text("main", "kubectl port-forward");
+    assert_eq!(
+        browser.run("return document.getElementById('forbidden').hidden"),
+        false
+    );
     let text = browser
         .run("return document.documentElement.textContent")
         .to_string();
     assert!(
-        !text.contains("geheim") && !text.contains(greeting),
+        ["geheim", "demo-config", greeting]
+            .iter()
+            .all(|it| !text.contains(it)),
         "{text}"
     );
 }

@@ -117,6 +117,8 @@ deploy() {
   trap "kill $!" EXIT
   await "both servers respond on every node" 90 'answers dns && answers control'
   pass "the guide deploys Unbound on every node"
+  expect 0 "kubectl exec daemonset/dns -- busybox wget -qO- http://127.0.0.1:9653/v1/config" '^null$'
+  pass "the node's loopback address gets no values"
 }
 
 step_edit() {

@@ -16,7 +16,8 @@ ready() { [ "$(k get statefulset demo -o 'jsonpath={.status.readyReplicas}/{.sta
 restarts() { containers -l app.kubernetes.io/name=demo | sort; }
 addresses() { each_pod '{.status.podIP}' -l app.kubernetes.io/name=demo; }
 get() { curl -sS --fail --max-time 5 "$1"; }
-members() { get "http://$1:9631/census" | grep -o '"alive":true' | wc -l; }
+pod_at() { each_pod '{.metadata.name}' --field-selector="status.podIP=$1"; } # ADDRESS
+members() { forwarded_get "$(pod_at "$1")" census | grep -o '"alive":true' | wc -l; } # ADDRESS
 each() { # CONDITION, which must be true for each Pod's $address
   local address all
   all=$(addresses) && [ -n "$all" ] || return 1
@@ -73,7 +74,14 @@ pass "no container was restarted during startup"
 
 await "/services responds on the NodePort" 20 'get http://$node:30631/services >"$NODE_WORK/nodeport.json"'
 grep -q '"service_group":"demo.default"' "$NODE_WORK/nodeport.json" || fail "unexpected /services response on the NodePort: $(cat "$NODE_WORK/nodeport.json")"
-pass "curl on the NodePort shows /services"
+for path in census v1/status v1/history; do
+  [ "$(curl -sS --max-time 5 -o /dev/null -w '%{http_code}' "http://$node:30631/$path")" = 403 ] || fail "the NodePort serves /$path"
+done
+for path in metrics 'readyz?verbose'; do
+  get "http://$node:30631/$path" >"$NODE_WORK/public" || fail "the NodePort does not serve /$path"
+  ! grep demo-config "$NODE_WORK/public" || fail "/$path names a ConfigMap on the NodePort"
+done
+pass "curl on the NodePort shows /services, and no name of a ConfigMap"
 k port-forward pod/demo-0 19631:9631 >"$NODE_WORK/forward.log" 2>&1 &
 forward=$!
 await "/services responds through port-forward" 20 'get http://127.0.0.1:19631/services >"$NODE_WORK/forward.json"'

@@ -146,7 +146,7 @@ k apply -k "$work" >/dev/null
 service=$(k get service etcd-client -o 'jsonpath={.spec.clusterIP}')
 await_start etcd-0
 sleep 30
-status=$(curl -sS --max-time 5 "http://$(addresses):9631/readyz?verbose")
+status=$(forwarded_get etcd-0 'readyz?verbose')
 grep -q '^\[-\]members' <<<"$status" || fail "etcd-0 is not waiting for a second member: $status"
 create_volume 1
 await_start etcd-1

@@ -37,9 +37,10 @@ stop() { # POD
 # Makes an invalid edit, then kills the program. The program must restart in the same container with the previous
 # configuration.
 assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous configuration is in effect)
-  local address old_pid before
+  local address old_pid before queried=$1
+  # shellcheck disable=SC2034 # The condition uses it.
   address=$(k get pod "$1" -o 'jsonpath={.status.podIP}')
-  api() { curl -sS --max-time 5 "http://$address:9631/$1"; }
+  api() { forwarded_get "$queried" "$1"; }
   # The first "pid" field is the main process. Later fields belong to last_changes.
   main_pid() { api v1/status | tr -d ' \n' | awk -F '"pid":' '{ split($2, pid, ","); print pid[1] }'; }
   # shellcheck disable=SC2329 # The condition of `await` calls it.

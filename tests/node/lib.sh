@@ -60,6 +60,16 @@ k() { "$KUBECTL" ${namespace:+"--namespace=$namespace"} "$@"; }
 each_pod() { k get pods "${@:2}" -o "jsonpath={range .items[*]}$1{'\n'}{end}"; } # TEMPLATE [FLAG...]
 # Prints the UID and the restart count of each Pod. The output changes if a Pod is replaced or its container restarts.
 containers() { each_pod '{.metadata.uid} {.status.containerStatuses[0].restartCount}' "$@"; } # [FLAG...]
+# Prints kubesup's response for a path that the network cannot read, regardless of the HTTP status.
+forwarded_get() ( # POD PATH
+  local port
+  exec 6< <(exec "$KUBECTL" ${namespace:+"--namespace=$namespace"} port-forward --address=127.0.0.1 "pod/$1" :9631)
+  # shellcheck disable=SC2064 # The trap needs the current value of $!.
+  trap "kill $! 2>/dev/null || true" EXIT
+  read -r -t 30 port <&6 || exit
+  port=${port#*:}
+  curl -sS --max-time 5 "http://127.0.0.1:${port%% *}/$2"
+)
 
 # Kills the API server, and waits until it is down.
 stop_api_server() {

@@ -140,13 +140,14 @@ test_alone() {
   create 1 "${reload[@]}"
   sed -i '\|kubesup.dev/rollout:|d' web/deployment.yaml
   expect 0 "kubectl apply -k web && kubectl rollout status deployment/web"
-  await "the first revision is stable" 90 "curl --max-time 5 $(project_pods '{.status.podIP}'):9631/v1/status | grep 'stable.:{'"
+  await "the first revision is stable" 90 "forwarded_get $(project_pods '{.metadata.name}') v1/status | grep 'stable.:{'"
   for line in "$large_check" "$large_program"; do
     set_values Large "$line"
     expect 0 "kubectl apply -k web"
     restarts=$((restarts + 1))
     await "the next container serves the stable revision" 120 "restarted | grep ' $restarts\$' && all_serve Hello"
-    expect 0 "curl --max-time 5 $(project_pods '{.status.podIP}'):9631/readyz?verbose" "stays rolled back"
+    forwarded_get "$(project_pods '{.metadata.name}')" 'readyz?verbose' >output
+    grep -q "stays rolled back" output || fail "/readyz does not report the rollback: $(cat output)"
     pass "$suite: a Pod without a canary rolls back $line"
   done
 }

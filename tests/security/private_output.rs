@@ -55,6 +55,15 @@ fn get_as_neighbor(kubesup: &Kubesup, path: &str, headers: &str) -> String {
     get_from([127, 0, 0, 6], "localhost", kubesup, path, headers)
 }
 
+/// Returns whether a route that quotes output has given its response for the network.
+fn is_withheld(path: &str, response: &str) -> bool {
+    match path {
+        HEALTH => response.contains(HIDDEN),
+        "/readyz?verbose" => response.contains("\r\n\r\nreadyz check "),
+        _ => response.starts_with("HTTP/1.1 403"),
+    }
+}
+
 /// Returns every path of the `OpenAPI` description, and the variants with a query.
 fn all_paths() -> BTreeSet<String> {
     let description = include_str!("../../config/schemas/openapi.json");
@@ -183,10 +192,8 @@ fn secrets_in_output_reach_no_event_and_no_neighbor() {
         for text in responses.chain([format!("{events:?}"), format!("{pod:?}")]) {
             assert!(!text.contains(MARKER), "{hook}: {text}");
         }
-        assert!(
-            get_as_neighbor(&kubesup, path, "").contains(HIDDEN),
-            "{path}"
-        );
+        let public = get_as_neighbor(&kubesup, path, "");
+        assert!(is_withheld(path, &public), "{path}: {public}");
         // kubesup cannot identify the value from `envFrom`.
         let line = format!("{hook}:<redacted>:<redacted>:{MARKER}-env-from");
         assert!(local.contains(&line), "{local}");
@@ -266,7 +273,11 @@ fn config_map_content_reaches_no_event_and_no_neighbor() {
             let trusted = get_from([127, 0, 0, 1], "localhost", &kubesup, path, "");
             let public = get_as_neighbor(&kubesup, path, "");
             assert!(!public.contains(MARKER), "{path}: {public}");
-            assert_eq!(public.lines().next(), trusted.lines().next(), "{path}");
+            if path.starts_with("/v1/") || ["/census", "/openapi.json"].contains(&path.as_str()) {
+                assert!(public.starts_with("HTTP/1.1 403"), "{path}: {public}");
+            } else {
+                assert_eq!(public.lines().next(), trusted.lines().next(), "{path}");
+            }
             trusted.contains(MARKER)
         });
         assert!(!events().contains(MARKER), "{}", events());
@@ -296,6 +307,32 @@ fn config_map_content_reaches_no_event_and_no_neighbor() {
         kubesup.wait_readyz("[+]config ok");
     }
     assert!(!kubesup.log().contains(START_MARK), "{}", kubesup.log());
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn names_of_objects_and_keys_reach_no_neighbor() {
+    let namespace = Namespace::granting(&[
+        json!({"apiGroups": [""], "resources": ["configmaps", "secrets"], "verbs": ["list", "watch"]}),
+    ]);
+    let [values, files] = ["values", "files"].map(|name| format!("{MARKER}-{name}"));
+    let key = format!("{MARKER}-key");
+    namespace.config_map(&values, json!({&key: "a"}));
+    namespace.put::<Secret>(json!({"metadata": {"name": files}, "stringData": {&key: "a"}}));
+    namespace
+        .pod(json!({"kubesup.dev/config": values, "kubesup.dev/files": format!("secret/{files}")}));
+    namespace.address(POD, "10.1.0.1");
+    let package = demo_package();
+    let kubesup = namespace.kubesup().package(package.path()).start();
+    kubesup.wait_ready();
+    namespace.config_map(&values, json!({format!("{key}.yaml"): "a: ["}));
+    kubesup.wait_readyz(&key);
+    for path in ["/v1/status", "/v1/history", "/census", "/metrics"] {
+        assert!(kubesup.get(path).1.contains(MARKER), "{path}");
+    }
+    for response in neighbor_responses(&kubesup) {
+        assert!(!response.contains(MARKER), "{response}");
+    }
 }
 
 #[test]
@@ -346,7 +383,7 @@ fn localhost_client_with_foreign_host_gets_no_output() {
         wait_until(path, || get("localhost:9631"), |text| text.contains(MARKER));
         let response = get("evil.example:9631");
         assert!(
-            response.contains(HIDDEN) && !response.contains(MARKER),
+            is_withheld(path, &response) && !response.contains(MARKER),
             "{response}"
         );
     }

@@ -471,14 +471,19 @@ function saveToken(text) {
   } catch { /* The token remains in memory. */ }
 }
 
-/** Removes all data from the page and shows the token form. The readiness stays visible, because /readyz needs no token. */
-async function lock(sentToken) {
+/** Removes all data from the page, except for the readiness, which any client can read. */
+async function showOnlyReadiness() {
   const ready = (await request('/readyz')).ok;
   stream?.abort();
   snapshot = null;
   clear();
   $('content').hidden = true;
   showReadiness(ready, 'kubesup', false);
+}
+
+/** Replaces the data with the token form. */
+async function lock(sentToken) {
+  await showOnlyReadiness();
   // The user may have entered another token during the request.
   if (sentToken && sentToken === token) {
     $('token-error').textContent = 'Invalid token.';
@@ -537,6 +542,8 @@ async function loadSnapshot() {
   const response = await request('/v1/status');
   const serverTime = Date.parse(response.headers.get('date'));
   if (serverTime) clockOffset = Math.round((serverTime - Date.now()) / 1000);
+  $('forbidden').hidden = response.status !== 403;
+  if (response.status === 403) return showOnlyReadiness();
   if (response.status === 401) return lock(sentToken);
   if (!response.ok) throw new Error(`unexpected HTTP status ${response.status}`);
   const status = await response.json();

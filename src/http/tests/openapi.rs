@@ -17,6 +17,7 @@ use super::fixture::demo;
 use super::schemas::{assert_golden, validation_errors};
 use super::{Redaction, TestRouter};
 use crate::census::Census;
+use crate::client::is_public;
 use crate::health;
 use crate::members::MembersBody;
 use crate::services::Item;
@@ -68,7 +69,7 @@ impl DocumentBuilder {
             json!({"name": name, "in": "query", "description": description, "explode": explode, "schema": schema})
         });
         let parameters: Vec<Value> = in_path.chain(in_query).collect();
-        let responses: Map<String, Value> = specs
+        let mut responses: Map<String, Value> = specs
             .iter()
             .map(|(status, description, content)| {
                 let mut response = json!({"description": description});
@@ -78,6 +79,10 @@ impl DocumentBuilder {
                 (status.to_string(), response)
             })
             .collect();
+        if !is_public(path) {
+            let description = "The client is on the network, and the server has no token";
+            responses.insert("403".to_owned(), json!({"description": description}));
+        }
         let mut get = json!({"summary": summary, "responses": responses});
         if !parameters.is_empty() {
             get["parameters"] = parameters.into();
@@ -145,7 +150,7 @@ fn probes(builder: &mut DocumentBuilder) {
         (200, "The program is ready", text(PLAIN)),
         (
             503,
-            "The program is not ready. The body lists the reasons, unless a required token is missing.",
+            "The program is not ready. The body lists the reasons, except for a client on the network or without a required token.",
             text(PLAIN),
         ),
     ];

@@ -15,6 +15,7 @@ use tower::ServiceExt as _;
 
 use super::fixture::demo;
 use super::{Redaction, TestRouter};
+use crate::client::Peer;
 use crate::telemetry::ROUTES;
 
 fn change(history: &mut History, key: &str) {
@@ -252,7 +253,7 @@ async fn next(body: &mut Body) -> String {
 }
 
 async fn follow(router: &TestRouter, last_seen: Option<&str>) -> http::Response<Body> {
-    let mut request = Request::get("/v1/watch");
+    let mut request = Request::get("/v1/watch").extension(Peer::Localhost);
     if let Some(id) = last_seen {
         request = request.header("last-event-id", id);
     }
@@ -393,7 +394,8 @@ async fn every_metric_route_exists() {
             .replace("{svc}", "demo")
             .replace("{group}", "default")
             .replace("{org}", "acme");
-        let request = Request::get(&path).body(Body::empty()).expect("a request");
+        let request = Request::get(&path).extension(Peer::Localhost);
+        let request = request.body(Body::empty()).expect("a request");
         // The stream never ends, so read only the headers.
         let response = router
             .router
