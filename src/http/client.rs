@@ -8,7 +8,9 @@ use axum::extract::FromRequestParts;
 use http::request::Parts;
 use http::{Extensions, StatusCode};
 use kubesup_service::snapshot::Snapshot;
+use kubesup_settings::ObjectKind;
 use kubesup_settings::private::Audience;
+use kubesup_state::rbac;
 
 use super::reply::{self, HttpResponse};
 use super::responses::Responses;
@@ -88,6 +90,19 @@ pub(super) fn is_public(route: &str) -> bool {
         route,
         "/" | "/livez" | "/readyz" | "/metrics" | "/services" | OTHER
     ) || route.starts_with("/services/")
+}
+
+/// Returns whether the output of the program can quote a Secret, from the Pod's spec or from kubesup's settings.
+///
+/// Before kubesup has read the Pod, the history can already have the output of a previous container.
+pub(super) fn may_have_secrets(snapshot: &Snapshot) -> bool {
+    let observed = &snapshot.observed;
+    let current = snapshot.config.iter().map(|it| &it.settings);
+    let mut settings = current
+        .chain(&observed.settings)
+        .chain(&observed.startup_settings);
+    observed.pod.as_ref().is_none_or(|pod| pod.has_secrets)
+        || settings.any(|it| !rbac::names(it, ObjectKind::Secret).is_empty())
 }
 
 /// Returns whether a peer is in this Pod, as with `kubectl port-forward`. Other loopback addresses do not count,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
-use http::{Method, StatusCode};
+use http::{HeaderMap, Method, StatusCode};
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse};
 use kubesup_render::package::{display, layers};
 use kubesup_service::snapshot::CurrentConfig;
@@ -41,7 +41,9 @@ type Shared = State<Arc<ControlState>>;
 
 pub(super) fn routes(responses: Arc<Responses>, requests: mpsc::Sender<ControlMessage>) -> Router {
     let act = |request: ControlRequest| {
-        let acting = move |State(state): Shared| async move { act(&state, request).await };
+        let acting = move |State(state): Shared, headers: HeaderMap| async move {
+            act(&state, request, &headers).await
+        };
         post(acting).fallback(only_post)
     };
     Router::new()
@@ -70,7 +72,11 @@ fn value<'q>(query: Option<&'q str>, key: &str) -> Option<&'q str> {
     })
 }
 
-async fn act(state: &ControlState, request: ControlRequest) -> reply::HttpResponse {
+async fn act(
+    state: &ControlState,
+    request: ControlRequest,
+    headers: &HeaderMap,
+) -> reply::HttpResponse {
     let (sender, receiver) = oneshot::channel();
     let response = match state.requests.try_send((request, sender)) {
         Err(_) => ControlResponse::new(
@@ -93,11 +99,8 @@ async fn act(state: &ControlState, request: ControlRequest) -> reply::HttpRespon
             StatusCode::CONFLICT
         }
     };
-    reply::native(
-        status,
-        JSON,
-        reply::json_for(Audience::Trusted, &response).into(),
-    )
+    let audience = state.responses.text_audience(Audience::Trusted, headers);
+    reply::native(status, JSON, reply::json_for(audience, &response).into())
 }
 
 /// Returns the current configuration. Merges the documents on a separate thread to avoid blocking supervision.

@@ -7,6 +7,7 @@ use kubesup_service::history::{Change, ChangeAction, History};
 use kubesup_service::status_body::HistoryBody;
 use kubesup_settings::duration;
 use kubesup_settings::printable;
+use kubesup_settings::private::Audience;
 use serde::Deserialize as _;
 use serde::de::value::{Error as Unknown, StrDeserializer};
 
@@ -21,9 +22,15 @@ impl ChangeDetail {
     /// Returns the part of an entry that the client may read.
     pub(super) fn view(self, change: &Change) -> Cow<'_, Change> {
         let mut change = Cow::Borrowed(change);
-        if self == ChangeDetail::Keys && change.has_values() {
+        if change.has_values() {
             for difference in &mut change.to_mut().changed {
-                difference.diff.clear();
+                if self == ChangeDetail::Keys {
+                    difference.diff.clear();
+                }
+                // These lines come from a ConfigMap, so they stay if the client gives up other private text.
+                for line in &mut difference.diff {
+                    *line = Audience::Trusted.view(line).into_owned();
+                }
             }
         }
         change

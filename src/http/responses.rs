@@ -3,17 +3,19 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use axum::body::Bytes;
+use http::HeaderMap;
 use kubesup_lifecycle::status::Status;
 use kubesup_os::clock;
 use kubesup_os::metrics::Metrics;
 use kubesup_render::package::values::Values;
 use kubesup_service::snapshot::{CurrentConfig, Snapshot};
+use kubesup_service::status_body::PROTECT_SECRETS_HEADER;
 use kubesup_settings::private::Audience;
 use tokio::sync::watch;
 
 use super::auth::Detail;
 use super::census::Census;
-use super::client::{Loopback, Peer};
+use super::client::{self, Loopback, Peer};
 use super::connection_limit::ConnectionLimits;
 use super::health::{self, HealthKey};
 use super::history::{ChangeDetail, HistoryQuery};
@@ -148,6 +150,16 @@ impl Responses {
         peer.audience(self.loopback, &self.snapshots.borrow())
     }
 
+    /// Returns the audience of private text, which a client can give up for a Pod with a Secret.
+    pub(super) fn text_audience(&self, audience: Audience, headers: &HeaderMap) -> Audience {
+        if headers.contains_key(PROTECT_SECRETS_HEADER)
+            && client::may_have_secrets(&self.snapshots.borrow())
+        {
+            return Audience::Public;
+        }
+        audience
+    }
+
     /// Returns the level of detail for a client on a probe path.
     pub(super) fn detail_for(&self, peer: Peer) -> Detail {
         match peer {
@@ -231,13 +243,13 @@ impl Responses {
 
     /// Returns the filtered history. The result is not cached, because even the full history takes only 1 to 2 ms to
     /// build.
-    pub(super) fn filtered_history(&self, filter: &HistoryQuery, audience: Audience) -> Bytes {
-        let history = self.streams.history();
-        json_for(
-            audience,
-            &filter.body(&history, self.change_detail(audience)),
-        )
-        .into()
+    pub(super) fn filtered_history(
+        &self,
+        filter: &HistoryQuery,
+        audience: Audience,
+        detail: ChangeDetail,
+    ) -> Bytes {
+        json_for(audience, &filter.body(&self.streams.history(), detail)).into()
     }
 
     /// Returns `/metrics`, which is rebuilt regardless of changes because each request updates counters.

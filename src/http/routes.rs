@@ -203,7 +203,12 @@ async fn openapi() -> HttpResponse {
     reply::native(StatusCode::OK, JSON, Bytes::from_static(OPENAPI))
 }
 
-async fn status(State(responses): Shared, Client(audience): Client) -> HttpResponse {
+async fn status(
+    State(responses): Shared,
+    Client(audience): Client,
+    headers: HeaderMap,
+) -> HttpResponse {
+    let audience = responses.text_audience(audience, &headers);
     reply::native(StatusCode::OK, JSON, responses.status(audience))
 }
 
@@ -211,10 +216,12 @@ async fn history(
     State(responses): Shared,
     Client(audience): Client,
     query: QueryPairs,
+    headers: HeaderMap,
 ) -> HttpResponse {
+    let text = responses.text_audience(audience, &headers);
     let now = u64::try_from(clock::wall().as_second()).unwrap_or_default();
     let filter = match &query {
-        Ok(Query(pairs)) if pairs.is_empty() => {
+        Ok(Query(pairs)) if pairs.is_empty() && text == audience => {
             return reply::native(StatusCode::OK, JSON, responses.history(audience));
         }
         Ok(Query(pairs)) => HistoryQuery::parse(pairs, now),
@@ -224,7 +231,7 @@ async fn history(
         Ok(filter) => reply::native(
             StatusCode::OK,
             JSON,
-            responses.filtered_history(&filter, audience),
+            responses.filtered_history(&filter, text, responses.change_detail(audience)),
         ),
         Err(problem) => reply::error(StatusCode::BAD_REQUEST, &problem),
     }
@@ -243,9 +250,10 @@ async fn follow(
     Client(audience): Client,
     headers: HeaderMap,
 ) -> HttpResponse {
+    let text = responses.text_audience(audience, &headers);
     responses
         .streams
-        .open(&headers, audience, responses.change_detail(audience))
+        .open(&headers, text, responses.change_detail(audience))
 }
 
 /// The percent-decoded service group segments of a path, or an error if they are not UTF-8.

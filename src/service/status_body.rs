@@ -17,6 +17,11 @@ use crate::open_enum::OpenEnum;
 /// The Pods with `hostNetwork` on a node share their addresses, so a connection can reach any of them.
 pub const POD_HEADER: &str = "kubesup-pod";
 
+/// The request header with which a client asks for no private text if the Pod has a Secret. Its value is ignored.
+///
+/// The commands send it if their output can reach the log of a pipeline.
+pub const PROTECT_SECRETS_HEADER: &str = "kubesup-protect-secrets";
+
 /// The status of a supervisor.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]

@@ -42,6 +42,9 @@ pub struct LocalPod {
     /// `spec.hostNetwork`.
     #[serde(skip)]
     pub host_network: bool,
+    /// Whether the Pod's spec gives any container a Secret. See [`has_secrets`].
+    #[serde(skip)]
+    pub has_secrets: bool,
     /// `metadata.labels`, without `kubesup.dev/role`, which kubesup writes itself.
     pub labels: BTreeMap<String, String>,
     /// `metadata.annotations`, without `kubectl.kubernetes.io/last-applied-configuration`.
@@ -214,6 +217,7 @@ impl LocalPod {
                 })
                 .unwrap_or_default(),
             host_network: has_host_network(pod),
+            has_secrets: has_secrets(pod),
             labels,
             annotations,
             grace_seconds: pod
@@ -323,9 +327,14 @@ pub fn has_host_network(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(|spec| spec.host_network) == Some(true)
 }
 
-/// Returns whether any container gets an environment variable from a Secret.
-pub fn has_secret_variables(pod: &Pod) -> bool {
-    containers(pod).any(|it| Container::with_environment(it).has_secret_variables())
+/// Returns whether any container gets a Secret from the kubelet, through a volume or an environment variable.
+pub fn has_secrets(pod: &Pod) -> bool {
+    let mut volumes = pod
+        .spec
+        .iter()
+        .flat_map(|spec| spec.volumes.iter().flatten());
+    volumes.any(mounts::is_secret)
+        || containers(pod).any(|it| Container::with_environment(it).has_secret_variables())
 }
 
 /// Returns the kubelet's status of a container or an init container.
@@ -580,6 +589,42 @@ mod tests {
             namespace: "shop".into(),
             pod_name: "demo-0".into(),
             ..PodIdentity::default()
+        }
+    }
+
+    #[test]
+    fn secrets_are_found_in_volumes_and_variables() {
+        let volume = |volume| json!({"containers": [], "volumes": [volume]});
+        let container = |container| json!({"containers": [], "initContainers": [container]});
+        let projected = |source| volume(json!({"projected": {"sources": [source]}}));
+        for (spec, expected) in [
+            (volume(json!({"secret": {"secretName": "a"}})), true),
+            (
+                volume(json!({"csi": {"driver": "secrets-store.csi.k8s.io"}})),
+                true,
+            ),
+            (projected(json!({"secret": {"name": "a"}})), true),
+            (
+                container(json!({"envFrom": [{"secretRef": {"name": "a"}}]})),
+                true,
+            ),
+            (
+                container(
+                    json!({"env": [{"name": "A", "valueFrom": {"secretKeyRef": {"key": "a"}}}]}),
+                ),
+                true,
+            ),
+            (
+                projected(json!({"serviceAccountToken": {"path": "token"}})),
+                false,
+            ),
+            (volume(json!({"configMap": {"name": "a"}})), false),
+            (
+                container(json!({"envFrom": [{"configMapRef": {"name": "a"}}]})),
+                false,
+            ),
+        ] {
+            assert_eq!(has_secrets(&pod(json!({"spec": spec}))), expected, "{spec}");
         }
     }
 

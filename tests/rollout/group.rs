@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::format;
 use crate::support::api_server::{ApiServer, User};
-use crate::support::kubesup::{Kubesup, Outcome, command};
+use crate::support::kubesup::{Kubesup, Outcome, as_on_terminal, command};
 use crate::support::namespace::{Namespace, SERVICE, minimal_rules};
 use crate::support::package::TestDir;
 use crate::support::tcp_proxy::TcpProxy;
@@ -638,7 +638,7 @@ pub fn shard_names() -> Vec<String> {
 
 pub fn run(kubeconfig: &Path, namespace: &str, arguments: &[&str]) -> Outcome {
     command(
-        &[arguments, &["-n", namespace]].concat(),
+        &as_on_terminal(&[arguments, &["-n", namespace]].concat()),
         &[("KUBECONFIG", &kubeconfig.display().to_string())],
     )
 }

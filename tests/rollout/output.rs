@@ -10,6 +10,7 @@ use super::group::{ALL_VERBS, Group, run};
 use crate::support::api_server::{ApiServer, User};
 use crate::support::browser::Browser;
 use crate::support::forwarding::{ForwardedPod, PortForwardServer};
+use crate::support::kubesup::command;
 use crate::support::namespace::Namespace;
 use crate::support::{repository, wait_for, wait_until};
 
@@ -220,6 +221,47 @@ fn failure_starts_with_program_error_only_for_permitted_caller() {
         let public = format!("{outcome:?} {state} {:?}", group.events());
         assert!(!public.contains(error), "{public}");
         assert!(!state.to_string().contains("<hidden"), "{state}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn pipeline_gets_no_output_of_pod_with_secret() {
+    const OUTPUT: &str = "cannot bind the port";
+    // The annotations of each member name a Secret.
+    let mut group = Group::new(1);
+    let server = group.forwarding_server();
+    group.edit("crashing");
+    group.settle("Failed", "old");
+    let kubeconfig = server.kubeconfig().display().to_string();
+    for subcommand in [
+        &["rollout", "status", "--wait"][..],
+        &["rollout", "status", "-ojson"],
+        &["status"],
+        &["history"],
+    ] {
+        let arguments = [
+            subcommand,
+            &["deployment/demo", "-n", &group.namespace.name],
+        ]
+        .concat();
+        let print = |flags: &[&str]| {
+            let outcome = command(
+                &[&arguments, flags].concat(),
+                &[("KUBECONFIG", &kubeconfig)],
+            );
+            words(&(outcome.stdout + &outcome.log))
+        };
+        wait_until(
+            OUTPUT,
+            || print(&["--show-output"]),
+            |it| it.contains(OUTPUT),
+        );
+        let is_hidden = |text: &String| {
+            assert!(!text.contains(OUTPUT), "{text}");
+            text.contains("to see it, run kubectl logs demo-0, or pass --show-output")
+        };
+        wait_until("the command names the log", || print(&[]), is_hidden);
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpSocket;
 use tokio::time::timeout;
 
-use crate::support::kubesup::Kubesup;
+use crate::support::kubesup::{Kubesup, binary, command};
 use crate::support::namespace::{Namespace, POD};
 use crate::support::package::{TestDir, demo_package};
 use crate::support::pair::released_lease;
@@ -423,11 +423,14 @@ fn history_shows_config_map_values_only_to_trusted_clients() {
             text.matches(r#""change":"changed""#).count() >= 3
         });
     }
-    let history = kubesup.run_subcommand(&["history"]).stdout;
+    // The Pod has a Secret, which does not hide the lines of a ConfigMap from a pipeline.
+    let root = kubesup.root_path().display().to_string();
+    let history = command(&["history"], &[("KUBESUP_ROOT", &root)]).stdout;
     assert!(
         history.contains(" -1: old-value\n") && history.contains(" +1: new-value\n"),
         "{history}"
     );
+    let history = kubesup.run_subcommand(&["history"]).stdout;
     assert!(!history.contains(MARKER), "{history}");
     let mut others = neighbor_responses(&kubesup);
     others.extend(QUOTING.map(|path| get_from([127, 0, 0, 1], "localhost", &redacted, path, "")));
@@ -438,5 +441,58 @@ fn history_shows_config_map_values_only_to_trusted_clients() {
                 .any(|it| text.contains(it)),
             "{text}"
         );
+    }
+}
+
+#[test]
+fn commands_print_output_of_pod_with_secret_volume_only_on_request() {
+    for (volume, is_secret) in [("secret", true), ("emptyDir", false)] {
+        let dir = demo_package();
+        let hook = format!("#!/bin/sh\necho {MARKER}\nexit 2\n");
+        dir.write("hooks/health-check", &hook)
+            .write("hooks/post-run", &hook);
+        let source = if is_secret {
+            json!({"secretName": "password", "optional": true})
+        } else {
+            json!({})
+        };
+        let spec =
+            json!({"containers": [{"name": "demo"}], "volumes": [{"name": "a", volume: source}]});
+        let pod = json!({"kind": "Pod", "metadata": {"name": POD}, "spec": spec});
+        dir.write("demo.yaml", &pod.to_string());
+        let kubesup = Kubesup::builder()
+            .manifests(dir.path())
+            .flag("--name", "demo")
+            .flag("--reconfigure", &format!("http://127.0.0.1:1/{MARKER}"))
+            .start();
+        kubesup.wait_readyz(MARKER);
+        let history = || kubesup.get("/v1/history").1;
+        wait_until("post-run has failed", history, |it| it.contains(MARKER));
+        let root = kubesup.root_path().display().to_string();
+        for subcommand in [
+            &["reconfigure"][..],
+            &["status"],
+            &["status", "-ojson"],
+            &["history"],
+        ] {
+            let print = |flags: &[&str]| {
+                let outcome = command(&[subcommand, flags].concat(), &[("KUBESUP_ROOT", &root)]);
+                outcome.stdout + &outcome.log
+            };
+            let (piped, requested) = (print(&[]), print(&["--show-output"]));
+            assert_eq!(piped.contains(MARKER), !is_secret, "{piped}");
+            assert_eq!(piped.contains("--show-output"), is_secret, "{piped}");
+            assert!(requested.contains(MARKER), "{requested}");
+        }
+        for (ci, is_shown) in [("", true), ("true", !is_secret)] {
+            let status = format!("'{}' status", binary().display());
+            let terminal = std::process::Command::new("script")
+                .args(["--quiet", "--command", &status, "/dev/null"])
+                .envs([("KUBESUP_ROOT", root.as_str()), ("CI", ci)])
+                .output()
+                .expect("script, from util-linux");
+            let text = String::from_utf8_lossy(&terminal.stdout);
+            assert_eq!(text.contains(MARKER), is_shown, "{text}");
+        }
     }
 }

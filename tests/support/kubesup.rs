@@ -274,7 +274,12 @@ impl Kubesup {
     /// Runs another kubesup command with the same root, as `kubectl exec` would.
     pub fn run_subcommand(&self, args: &[&str]) -> Outcome {
         let root = self.root.path().display().to_string();
-        command(args, &[("KUBESUP_ROOT", &root)])
+        command(&as_on_terminal(args), &[("KUBESUP_ROOT", &root)])
+    }
+
+    /// Returns kubesup's root directory.
+    pub fn root_path(&self) -> PathBuf {
+        self.root.path().to_owned()
     }
 
     /// Returns the path of a file of the service `demo`.
@@ -479,6 +484,16 @@ pub struct Outcome {
     pub code: Option<i32>,
     pub stdout: String,
     pub log: String,
+}
+
+/// Adds `--show-output` to a command that accepts it, so that the command prints to a pipe what it prints to a terminal.
+pub fn as_on_terminal<'a>(args: &[&'a str]) -> Vec<&'a str> {
+    match args {
+        ["status" | "history" | "restart" | "reconfigure", ..] | ["rollout", "status", ..] => {
+            [args, &["--show-output"]].concat()
+        }
+        _ => args.to_vec(),
+    }
 }
 
 /// Runs a kubesup command to completion with only the given environment variables.

@@ -2,6 +2,7 @@
 
 pub mod arguments;
 mod client;
+mod disclosure;
 mod group;
 mod history;
 mod local;
@@ -11,6 +12,7 @@ mod selection;
 mod supervisor;
 
 use arguments::{Arguments, Subcommand};
+pub(super) use disclosure::Disclosure;
 pub(super) use group::query_pod;
 use supervisor::Supervisor;
 
@@ -19,16 +21,25 @@ use crate::{ProcessEnv, StartError};
 
 /// Runs the command and prints the response.
 pub async fn live(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
+    let disclosure = Disclosure::new(arguments.show_output, &process_env);
     let supervisor = Supervisor {
+        disclosure,
         location: arguments.location,
         process_env,
     };
     let done = match (arguments.remote, arguments.subcommand) {
         (Some(remote), Subcommand::Status { output, watch }) => {
-            group::status(&remote, &supervisor.process_env, output, watch).await
+            group::status(&remote, &supervisor.process_env, disclosure, output, watch).await
         }
         (Some(remote), Subcommand::History { output, filter, .. }) => {
-            group::history(&remote, &supervisor.process_env, output, &filter).await
+            group::history(
+                &remote,
+                &supervisor.process_env,
+                disclosure,
+                output,
+                &filter,
+            )
+            .await
         }
         (_, subcommand) => local::run(&supervisor, subcommand).await,
     };

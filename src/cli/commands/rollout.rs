@@ -308,7 +308,7 @@ impl UnreadyTracker {
 
     /// Records the result of a query, and returns the time until the next query.
     ///
-    /// The log of a Pod with Secrets is not read, so only a running container reveals the program's output.
+    /// If the caller cannot read the log, only a running container reveals the program's output.
     fn record(&mut self, pod: Option<UnreadyPod>) -> Duration {
         self.last = pod;
         let Some(UnreadyPod {

@@ -29,7 +29,7 @@ impl Kind {
         if medium == Some("Memory") {
             Kind::Memory
         } else if volume.secret.is_some()
-            // The drivers of secret stores use inline CSI volumes.
+            // Secret stores and certificate issuers use inline CSI volumes, under driver names that follow no rule.
             || volume.csi.is_some()
             || sources.any(|source| source.secret.is_some())
         {
@@ -38,6 +38,11 @@ impl Kind {
             Kind::Other
         }
     }
+}
+
+/// Returns whether the volume can provide secret values.
+pub(super) fn is_secret(volume: &Volume) -> bool {
+    Kind::of(volume) == Kind::Secret
 }
 
 impl Mounts {

@@ -213,7 +213,7 @@ class BindTrial(BaseTrial):
         """Expects a result for each proxy, and output that contains a text."""
         for proxy in proxies:
             command = [os.environ["NODE_KUBESUP"], "rollout", "status", f"deployment/{proxy.workload}", "--wait"]
-            status, output, errors = self._execute([*command, f"--namespace={self.namespace}"], TIMEOUT)
+            status, output, errors = self._execute([*command, "--show-output", "-n", self.namespace], TIMEOUT)
             self.log(f"the gate exited with status {status}\n{output}{errors}")
             self.results[proxy].gates.append(Gate(status))
             if Gate(status) is not expected:

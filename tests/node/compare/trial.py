@@ -245,7 +245,7 @@ class Trial(BaseTrial):
     def status(self, pod: Pod) -> str:
         """Returns the output of `kubesup status`."""
         command = [os.environ["KUBECTL"], "exec", f"--namespace={self.namespace}", pod.name]
-        return self._execute([*command, "--", KUBESUP, "status"], timeout=TIMEOUT)[1]
+        return self._execute([*command, "--", KUBESUP, "status", "--show-output"], timeout=TIMEOUT)[1]
 
     def events(self) -> str:
         """Returns the messages of the namespace's Events."""
@@ -383,7 +383,7 @@ class Trial(BaseTrial):
             return None, ""
         command = [os.environ["NODE_KUBESUP"], "rollout", "status", self.workload, "--wait", "-n", self.namespace]
         started = time.monotonic()
-        status, output, errors = self._execute(command, timeout=seconds)
+        status, output, errors = self._execute([*command, "--show-output"], timeout=seconds)
         self.result.gate_seconds += time.monotonic() - started
         self.log(f"the gate exited with status {status}\n{output}{errors}")
         self.expect(status in [gate.value for gate in Gate], f"the gate has a known status, not {status}: {errors}")

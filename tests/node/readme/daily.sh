@@ -124,6 +124,33 @@ test_daily() {
   expect 0 "kubectl delete -k web"
 }
 
+# Mounts a password as the project's comments describe. The program exits with an error that quotes a wrong password.
+test_password() {
+  local command old hidden='to see it, run kubectl logs web-' wait='kubesup rollout status deployment/web --wait'
+  enter_project password
+  create_file_project
+  add_password
+  # nginx reads the password as a directive, so only a comment is valid.
+  echo '# hunter2' >web/password
+  echo 'include /etc/secrets/password;' >>web/files/default.conf
+  apply_change
+  assert_response Hello
+  old=$(project_pods '{.metadata.labels.pod-template-hash}' | uniq)
+
+  echo 'swordfish;' >web/password
+  expect 1 "kubectl apply -k web && $wait" "$hidden"
+  cp output shown
+  for command in 'rollout status' 'rollout status -o json' status 'status -o json' history; do
+    # shellcheck disable=SC2086 # The command has several words.
+    kubesup $command deployment/web &>>shown || true
+  done
+  ! grep swordfish shown || fail "a command prints the password"
+  await "the log has the password" 90 "k logs --selector='pod-template-hash!=$old' --tail=-1 | grep swordfish"
+  expect 1 "$wait --show-output" swordfish
+  pass "password: the commands print the program's error only on request"
+  expect 0 "kubectl delete -k web"
+}
+
 # Deploys a project with a template as another kind of workload, and edits a value. stock.sh does that with a file.
 deploy_as() { # KIND
   local before address deploy flags section=$templates#create-the-project

@@ -48,7 +48,8 @@ make_edits() {
   run_commands $guide 4
   assert_serving '^Bonjour$'
   expect 0 "$(commands_of $guide 5 | sed -n 1p)"
-  expect 1 "$(commands_of $guide 5 | sed 1d)" 'invalid return code "oops"'
+  # The chart has a Secret, and the reader has a terminal.
+  expect 1 "$(commands_of $guide 5 | sed 1d) --show-output" 'invalid return code "oops"'
   assert_serving '^Bonjour$'
   [ "$(web_containers)" = "$before" ] || fail "an edit replaced a Pod or restarted a container"
   pass "$suite: every Pod reloads a good edit, and --wait reports a typo. $(count_requests)"

@@ -118,7 +118,7 @@ test_secret() {
   {
     k get pods,events,configmaps --field-selector="metadata.name!=$(k get configmaps -o name | grep -o 'web-config.*')" -o yaml
     k logs "$pod"
-    k exec "$pod" -- kubesup history
+    k exec "$pod" -- kubesup history --show-output
     kubesup config -k web
   } >>shown
   ! grep -E 'hunter2|swordfish' shown || fail "kubesup shows a password"

@@ -80,6 +80,7 @@ impl ConfigFlags {
         Command::Live(Box::new(live::Arguments {
             location: SocketLocation { root, socket: None },
             remote: None,
+            show_output: false,
             subcommand: Subcommand::Config(format),
         }))
     }

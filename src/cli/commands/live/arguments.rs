@@ -23,6 +23,8 @@ pub struct Arguments {
     pub location: SocketLocation,
     /// The remote Pods to query instead of the local supervisor, for `status` and `history`.
     pub remote: Option<RemoteTarget>,
+    /// `--show-output`.
+    pub show_output: bool,
     /// The subcommand.
     pub subcommand: Subcommand,
 }
@@ -223,6 +225,9 @@ pub(in crate::commands) struct ControlFlags {
     /// Time to wait for the result. The operation continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
     timeout: Duration,
+    /// Print the output of a Pod that has a Secret [default: only to a terminal]
+    #[arg(long)]
+    show_output: bool,
     #[command(flatten)]
     location: SocketLocation,
 }
@@ -233,6 +238,9 @@ pub(in crate::commands) struct QueryFlags {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table")]
     output: Output,
+    /// Print the output of a Pod that has a Secret [default: only to a terminal]
+    #[arg(long)]
+    show_output: bool,
     #[command(flatten)]
     location: SocketLocation,
     // The heading applies to all later flags, so flatten `QueryFlags` last.
@@ -305,9 +313,15 @@ fn named(names: Vec<String>) -> Result<PodSelection, Vec<String>> {
 
 impl LiveCommand {
     pub(in crate::commands) fn into_arguments(self) -> Result<Arguments, Vec<String>> {
-        let send = |control, ControlFlags { timeout, location }| {
-            (location, Subcommand::Control { control, timeout })
+        let show_output = match &self {
+            Self::Status { query, .. } | Self::History { query, .. } => query.show_output,
+            Self::Restart { control, .. } | Self::Reconfigure(control) => control.show_output,
+            Self::Probe { .. } | Self::Version(_) => false,
         };
+        let send = |control,
+                    ControlFlags {
+                        timeout, location, ..
+                    }| { (location, Subcommand::Control { control, timeout }) };
         let mut remote = None;
         let (location, subcommand) = match self {
             Self::Status { watch, query } => {
@@ -346,6 +360,7 @@ impl LiveCommand {
         Ok(Arguments {
             location,
             remote,
+            show_output,
             subcommand,
         })
     }

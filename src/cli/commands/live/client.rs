@@ -5,11 +5,12 @@ use std::time::Duration;
 use http::{Method, Request, StatusCode, header};
 use hyper::body::Bytes;
 use kubesup_os::http_client;
-use kubesup_service::status_body::{ErrorBody, POD_HEADER};
+use kubesup_service::status_body::{ErrorBody, POD_HEADER, PROTECT_SECRETS_HEADER};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
+use super::disclosure::Disclosure;
 use crate::commands::failure::Failure;
 
 /// The timeout for a response when a command such as `kubesup status` queries a supervisor.
@@ -58,6 +59,8 @@ pub(super) struct RequestHeaders<'a> {
     pub(super) token: Option<&'a [u8]>,
     /// The only Pod that may respond, such as `shop/demo-0`.
     pub(super) pod: Option<&'a str>,
+    /// Whether the response may have private text if the Pod has a Secret.
+    pub(super) disclosure: Disclosure,
 }
 
 /// Sends a request without a body. The timeout covers only the response headers.
@@ -83,6 +86,9 @@ where
     }
     if let Some(pod) = more.pod {
         request = request.header(POD_HEADER, pod);
+    }
+    if more.disclosure == Disclosure::WithoutSecrets {
+        request = request.header(PROTECT_SECRETS_HEADER, "true");
     }
     let request = request
         .body(())

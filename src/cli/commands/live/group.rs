@@ -15,6 +15,7 @@ use tokio::time::{Instant, interval_at, timeout};
 
 use super::arguments::{HistoryFilter, Output, RemoteTarget};
 use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, send};
+use super::disclosure::{Disclosure, has_hidden_text, print_advice};
 use super::output::{color_mode, document, now, print_escaped};
 use super::selection::select;
 use crate::ProcessEnv;
@@ -46,13 +47,14 @@ struct Reported {
 pub(super) async fn status(
     remote: &RemoteTarget,
     process_env: &ProcessEnv,
+    disclosure: Disclosure,
     output: Output,
     watch: bool,
 ) -> Result<i32, Failure> {
     let mut displayed = None;
     let mut failed = None;
     loop {
-        let all = match gather(remote, process_env, "/v1/status").await {
+        let all = match gather(remote, process_env, disclosure, "/v1/status").await {
             Ok(all) => all,
             // Keep watching through an outage after the first successful poll.
             Err(Failure::Query(reason)) if displayed.is_some() => {
@@ -71,14 +73,24 @@ pub(super) async fn status(
         if displayed.as_ref() != Some(&rows) {
             displayed = Some(rows);
             let color = color_mode(process_env);
-            match output {
+            let printed = match output {
                 Output::Table | Output::Wide => {
-                    print_escaped(&status::group(&statuses, now(), output.width(), color))?;
+                    let table = status::group(&statuses, now(), output.width(), color);
+                    print_escaped(&table)?;
+                    table
                 }
                 Output::Json | Output::Yaml => {
                     let pods: Vec<Value> = all.iter().map(as_json).collect();
-                    document(&json!({"pods": pods}).to_string(), output)?;
+                    let text = json!({"pods": pods}).to_string();
+                    document(&text, output)?;
+                    text
                 }
+            };
+            if let Some(hidden) = all
+                .iter()
+                .find(|it| it.response.as_deref().is_ok_and(has_hidden_text))
+            {
+                print_advice(&printed, &disclosure.advice(&hidden.pod));
             }
         }
         if !watch {
@@ -103,11 +115,12 @@ pub(super) async fn status(
 pub(super) async fn history(
     remote: &RemoteTarget,
     process_env: &ProcessEnv,
+    disclosure: Disclosure,
     output: Output,
     filter: &HistoryFilter,
 ) -> Result<i32, Failure> {
     let wanted = filter.resolve(now(), output);
-    let all = gather(remote, process_env, "/v1/history").await?;
+    let all = gather(remote, process_env, disclosure, "/v1/history").await?;
     let mut changes: Vec<(Change, String, Value)> = Vec::new();
     let mut failures = Vec::new();
     for pod_result in &all {
@@ -124,6 +137,11 @@ pub(super) async fn history(
     changes.retain(|(change, ..)| wanted.matches_change(change));
     // Within the same second, preserve each Pod's order.
     changes.sort_by_key(|(change, ..)| (change.last_seen_at, change.id));
+    let mut entries = changes
+        .iter()
+        .rev()
+        .map(|(_, pod, value)| (value.to_string(), pod.clone()));
+    let hidden = entries.find(|(text, _)| has_hidden_text(text));
     match output {
         Output::Json | Output::Yaml => {
             let changes: Vec<Value> = changes
@@ -144,6 +162,9 @@ pub(super) async fn history(
             }
         }
     }
+    if let Some((text, pod)) = hidden {
+        print_advice(&text, &disclosure.advice(&pod));
+    }
     for line in &failures {
         print_error(&format!("cannot query {line}"));
     }
@@ -158,6 +179,7 @@ pub(super) async fn history(
 async fn gather(
     remote: &RemoteTarget,
     process_env: &ProcessEnv,
+    disclosure: Disclosure,
     path: &str,
 ) -> Result<Vec<Reported>, Failure> {
     let (cluster, pods) = select(remote, process_env).await?;
@@ -167,7 +189,7 @@ async fn gather(
     let queries = pods.iter().enumerate().map(|(index, pod)| async move {
         (
             index,
-            pod_result(cluster, pod, remote.port, path, token).await,
+            pod_result(cluster, pod, remote.port, path, token, disclosure).await,
         )
     });
     let mut pending = stream::iter(queries).buffer_unordered(MAX_CONCURRENT_QUERIES);
@@ -193,11 +215,12 @@ pub(in crate::commands) async fn query_pod(
     name: &str,
     path: &str,
     process_env: &ProcessEnv,
+    disclosure: Disclosure,
 ) -> Result<String, String> {
     let selection = PodSelection::Pods(vec![name.to_owned()]);
     let pods = cluster.pods(&selection).await?;
     let pod = pods.first().ok_or("Pod not found")?;
-    let reported = pod_result(cluster, pod, None, path, token(process_env)).await;
+    let reported = pod_result(cluster, pod, None, path, token(process_env), disclosure).await;
     reported.response
 }
 
@@ -212,6 +235,7 @@ async fn pod_result(
     port: Option<u16>,
     path: &str,
     token: Option<&[u8]>,
+    disclosure: Disclosure,
 ) -> Reported {
     let response = match named
         .pod
@@ -226,6 +250,7 @@ async fn pod_result(
             let full_name = format!("{}/{}", cluster.namespace, named.name);
             let headers = RequestHeaders {
                 token,
+                disclosure,
                 pod: shares_port.then_some(&full_name),
                 ..RequestHeaders::default()
             };

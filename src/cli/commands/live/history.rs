@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::arguments::{HistoryFilter, Output};
 use super::client::{RESPONSE_TIMEOUT, RequestError};
+use super::disclosure::print_advice;
 use super::output::{color_mode, document, now, print_escaped};
 use super::supervisor::Supervisor;
 use crate::commands::failure::Failure;
@@ -17,6 +18,9 @@ use crate::display::changes::{ChangeFilter, lines, parse, parse_history};
 ///
 /// A history entry does not exceed 1 MiB.
 const MAX_EVENT_BYTES: usize = 4 * 1024 * 1024;
+
+/// The command that shows the hidden output in the local history.
+pub(super) const ADVICE: &str = "run kubesup history --show-output";
 
 /// Prints the matching entries. Table output lists the most recent entry last.
 pub(super) async fn show(
@@ -32,6 +36,7 @@ pub(super) async fn show(
         parse_history(&text).map_err(|error| RequestError::InvalidResponse(error.to_string()))?;
     let last_event_id = changes.iter().map(|(change, _)| change.sequence).max();
     changes.retain(|(change, _)| wanted.matches_change(change));
+    let selected: String = changes.iter().map(|(_, value)| value.to_string()).collect();
     match output {
         Output::Json | Output::Yaml if !follow => {
             let changes: Vec<Value> = changes.into_iter().map(|(_, value)| value).collect();
@@ -43,6 +48,7 @@ pub(super) async fn show(
             }
         }
     }
+    print_advice(&selected, ADVICE);
     if follow {
         self::follow(
             supervisor,
@@ -102,6 +108,7 @@ async fn follow(
             let change = parse(&value);
             if filter.matches_change(&change) {
                 print_change(supervisor, &change, &value, output)?;
+                print_advice(data, ADVICE);
             }
         }
         if buffer.len() > MAX_EVENT_BYTES {

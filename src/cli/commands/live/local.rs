@@ -7,6 +7,7 @@ use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse
 use kubesup_settings::printable;
 
 use super::arguments::{Output, Subcommand};
+use super::disclosure::print_advice;
 use super::history;
 use super::output::{color_mode, document, now, print_escaped};
 use super::supervisor::Supervisor;
@@ -46,12 +47,18 @@ async fn status(supervisor: &Supervisor, output: Output, watch: bool) -> Result<
         if displayed.as_ref() != Some(&rows) {
             displayed = Some(rows);
             let color = color_mode(&supervisor.process_env);
-            match output {
+            let printed = match output {
                 Output::Table | Output::Wide => {
-                    print_escaped(&status::single(&status, now(), output.width(), color))?;
+                    let table = status::single(&status, now(), output.width(), color);
+                    print_escaped(&table)?;
+                    table
                 }
-                Output::Json | Output::Yaml => document(&text, output)?,
-            }
+                Output::Json | Output::Yaml => {
+                    document(&text, output)?;
+                    text
+                }
+            };
+            print_advice(&printed, "run kubesup status --show-output");
         }
         if !watch {
             return Ok(if status::is_ok(&status) {
@@ -108,6 +115,7 @@ async fn send_control(
         return Ok(0);
     }
     print_error(&format!("{}: {}", name(reply.outcome), reply.message));
+    print_advice(&reply.message, history::ADVICE);
     Ok(EXIT_FAILURE)
 }
 

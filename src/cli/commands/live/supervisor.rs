@@ -6,6 +6,7 @@ use http::Method;
 
 use super::arguments::SocketLocation;
 use super::client::{RESPONSE_TIMEOUT, RequestError, RequestHeaders, Response, send};
+use super::disclosure::Disclosure;
 use super::locate;
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
@@ -13,6 +14,7 @@ use crate::display::Status;
 
 /// A client for the local supervisor.
 pub(super) struct Supervisor {
+    pub(super) disclosure: Disclosure,
     pub(super) location: SocketLocation,
     pub(super) process_env: ProcessEnv,
 }
@@ -35,6 +37,7 @@ impl Supervisor {
             .map_err(Failure::Query)?;
         let headers = RequestHeaders {
             last_event_id,
+            disclosure: self.disclosure,
             ..RequestHeaders::default()
         };
         Ok(send(found.stream, method, path, headers, timeout).await?)

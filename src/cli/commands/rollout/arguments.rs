@@ -11,6 +11,7 @@ pub struct Arguments {
     /// The subcommand.
     pub action: Action,
     pub(in crate::commands) flags: GroupFlags,
+    pub(super) show_output: bool,
 }
 
 /// A subcommand of `kubesup rollout`.
@@ -85,6 +86,9 @@ pub(in crate::commands) enum RolloutCommand {
         /// Make --wait exit with status 0 instead of 3 if the rollout is unconfirmed
         #[arg(long, requires = "wait")]
         allow_unconfirmed: bool,
+        /// Print the output of a Pod that has a Secret [default: only to a terminal]
+        #[arg(long)]
+        show_output: bool,
         #[command(flatten)]
         flags: GroupFlags,
     },
@@ -98,6 +102,13 @@ pub(in crate::commands) enum RolloutCommand {
 
 impl RolloutCommand {
     pub(in crate::commands) fn into_arguments(self) -> Arguments {
+        let show_output = matches!(
+            self,
+            Self::Status {
+                show_output: true,
+                ..
+            }
+        );
         let (action, flags) = match self {
             Self::Status {
                 wait: true,
@@ -116,6 +127,10 @@ impl RolloutCommand {
             Self::Retry(flags) => (Action::Retry, flags),
             Self::Promote(flags) => (Action::Promote, flags),
         };
-        Arguments { action, flags }
+        Arguments {
+            action,
+            flags,
+            show_output,
+        }
     }
 }

@@ -14,6 +14,7 @@ use kubesup_rollout::{
 };
 use kubesup_service::history::Change;
 use kubesup_service::status_body::{CheckName, StatusBody};
+use kubesup_settings::private::HIDDEN;
 use kubesup_settings::{ObjectKind, Settings, printable};
 use kubesup_state::rbac::{self, ROLLOUT_WRITES};
 use tokio::time::{Instant, sleep, timeout};
@@ -26,7 +27,7 @@ use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupName, GroupTarget};
-use crate::commands::live;
+use crate::commands::live::{self, Disclosure};
 use crate::display::changes::parse_history;
 
 /// The time that a report waits for the response of a Pod.
@@ -49,6 +50,7 @@ pub(super) struct SelectedGroup<'a> {
     workloads: Workloads,
     arguments: &'a Arguments,
     process_env: &'a ProcessEnv,
+    disclosure: Disclosure,
     /// The problems that only the Pod that runs the command can detect.
     problems: Vec<Problem>,
 }
@@ -92,6 +94,7 @@ impl<'a> SelectedGroup<'a> {
             target,
             arguments,
             process_env,
+            disclosure: Disclosure::new(arguments.show_output, process_env),
             problems,
         })
     }
@@ -260,18 +263,27 @@ impl<'a> SelectedGroup<'a> {
             let entries = parse_history(&text).unwrap_or_default();
             entries.into_iter().map(|(change, _)| change).collect()
         };
+        let explain = |pod: &str, lines| self.disclosure.explain(pod, lines);
         report.details.program_error = match (&verdict, group.failure()) {
             (Verdict::Failed, Some(failure)) => {
-                program_error(&history(&failure.pod).await, group.target, &failure.reason)
+                let history = history(&failure.pod).await;
+                explain(
+                    &failure.pod,
+                    program_error(&history, group.target, &failure.reason),
+                )
             }
             (Verdict::Rejected { pod, rejection }, _) if let Some(it) = self.status(pod).await => {
-                current_error(it.configuration, &history(pod).await, rejection.is_final)
+                let history = history(pod).await;
+                explain(
+                    pod,
+                    current_error(it.configuration, &history, rejection.is_final),
+                )
             }
             (Verdict::FailedCheck(pod), _) if let Some(it) = self.status(pod).await => {
-                Vec::from_iter(it.configuration.check_failure)
+                explain(pod, Vec::from_iter(it.configuration.check_failure))
             }
             (Verdict::NoLeader(pods), _) if let Some(pod) = pods.first() => {
-                latest_error(&history(pod).await)
+                explain(pod, latest_error(&history(pod).await))
             }
             _ => Vec::new(),
         };
@@ -394,8 +406,9 @@ impl<'a> SelectedGroup<'a> {
         uses_secrets: bool,
     ) -> Option<Diagnosis> {
         if let Some((container, mut diagnosis)) = Diagnosis::of_exit(pod) {
-            if uses_secrets || kubesup_state::pod::has_secret_variables(pod) {
-                // The log is not redacted, and the output of this command often ends up in the log of a pipeline.
+            let has_secrets = uses_secrets || kubesup_state::pod::has_secrets(pod);
+            if has_secrets && self.disclosure == Disclosure::WithoutSecrets {
+                diagnosis.output = self.disclosure.explain(name, vec![HIDDEN.to_owned()]);
                 return Some(diagnosis);
             }
             let log = timeout(QUERY_TIMEOUT, cluster.log(name, container, LOG_LINES)).await;
@@ -410,7 +423,12 @@ impl<'a> SelectedGroup<'a> {
                 output: Vec::new(),
             });
         }
-        Diagnosis::of_status(&self.status(name).await?)
+        let mut diagnosis = Diagnosis::of_status(&self.status(name).await?)?;
+        if diagnosis.reason.contains(HIDDEN) {
+            diagnosis.output.push(HIDDEN.to_owned());
+        }
+        diagnosis.output = self.disclosure.explain(name, diagnosis.output);
+        Some(diagnosis)
     }
 
     async fn status(&self, pod: &str) -> Option<StatusBody<Change>> {
@@ -457,7 +475,7 @@ impl<'a> SelectedGroup<'a> {
     /// Returns a Pod's response to a request for this path, if the caller may forward the Pod's port.
     async fn query(&self, pod: &str, path: &str) -> Option<String> {
         let cluster = self.cluster()?;
-        let querying = live::query_pod(&cluster, pod, path, self.process_env);
+        let querying = live::query_pod(&cluster, pod, path, self.process_env, self.disclosure);
         timeout(QUERY_TIMEOUT, querying).await.ok()?.ok()
     }
 
