@@ -13,12 +13,12 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::StatusCode;
 use k8s_openapi::api::core::v1::{Container, Pod, Service};
-use kube::api::{ListParams, LogParams};
+use kube::api::{AttachParams, ListParams, LogParams};
 use kube::client::UpgradeConnectionError;
 use kube::{Api, Client};
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::Key;
-use tokio::io::DuplexStream;
+use tokio::io::{AsyncReadExt as _, DuplexStream};
 use tokio::time::timeout;
 
 use super::access::{self, AccessError};
@@ -31,6 +31,11 @@ use super::workload::{Workloads, runs_kubesup};
 ///
 /// A kubelet on a busy node takes about a second.
 const CONNECT: Duration = Duration::from_secs(15);
+
+/// The maximum number of bytes that kubesup reads from a command in a container.
+///
+/// A response of up to 1 MiB grows when the command indents it.
+const MAX_COMMAND_OUTPUT: u64 = 8 * 1024 * 1024;
 
 /// The default HTTP port of kubesup.
 const PORT: u16 = 9631;
@@ -255,6 +260,28 @@ impl Cluster {
         access::with_timeout(api.logs(pod, &parameters)).await.ok()
     }
 
+    /// Runs kubesup in the container of a Pod's supervisor, and returns its stdout regardless of the exit status. Returns
+    /// `None` unless the caller has `get` and `create` on `pods/exec`. The caller must set a timeout.
+    pub async fn run_kubesup(&self, pod: &Pod, arguments: &[&str]) -> Option<String> {
+        let container = own_container(pod)?;
+        let mut words = container.command.iter().chain(&container.args).flatten();
+        // `/kubesup` is the root directory, as in `--root /kubesup`, unless it begins the command.
+        let first = container.command.iter().flatten().next();
+        let binary = words.find(|word| {
+            word.ends_with("/kubesup") && (*word != "/kubesup" || first == Some(word))
+        });
+        let command = [&[binary.map_or("kubesup", String::as_str)], arguments].concat();
+        let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
+        let parameters = AttachParams::default()
+            .container(&container.name)
+            .stderr(false);
+        let name = pod.metadata.name.as_ref()?;
+        let mut process = api.exec(name, command, &parameters).await.ok()?;
+        let (mut stdout, mut text) = (process.stdout()?.take(MAX_COMMAND_OUTPUT), String::new());
+        stdout.read_to_string(&mut text).await.ok()?;
+        Some(text)
+    }
+
     /// Forwards a Pod port. Requires `get` and `create` on `pods/portforward`.
     pub async fn forward(&self, pod: &str, port: u16) -> Result<Forwarded, String> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
@@ -286,15 +313,20 @@ impl Cluster {
 ///
 /// Never uses the probe of a container that may be another program, because the request contains the token.
 pub fn port(pod: &Pod) -> u16 {
-    let Some(spec) = &pod.spec else { return PORT };
+    let own = own_container(pod);
+    own.and_then(|own| probed_port(own).or_else(|| variable_port(own)))
+        .unwrap_or(PORT)
+}
+
+/// Returns the container that runs kubesup.
+fn own_container(pod: &Pod) -> Option<&Container> {
+    let spec = pod.spec.as_ref()?;
     let init = spec.init_containers.iter().flatten();
     // Other init containers have exited.
     let sidecars = init.filter(|container| container.restart_policy.is_some());
     let all: Vec<&Container> = spec.containers.iter().chain(sidecars).collect();
     let is_own = |container: &&Container| all.len() == 1 || runs_kubesup(container);
-    let own = all.iter().copied().find(is_own);
-    own.and_then(|own| probed_port(own).or_else(|| variable_port(own)))
-        .unwrap_or(PORT)
+    all.iter().copied().find(is_own)
 }
 
 fn variable_port(container: &Container) -> Option<u16> {

@@ -51,6 +51,32 @@ fn node_processes_get_no_values_and_no_output() {
         );
     }
     assert_eq!(kubesup.get(&config).1, "null");
+
+    // The commands get the output only if they may run kubesup in the container.
+    for root in [None, Some(kubesup.root_path())] {
+        let may_execute = root.is_some();
+        let address = Some(kubesup.address().to_owned());
+        let pods = vec![ForwardedPod {
+            name: "agent",
+            phase: "Running",
+            address,
+        }];
+        let server = PortForwardServer::on_host_network(pods, root);
+        let kubeconfig = server.kubeconfig().display().to_string();
+        let arguments = ["status", "agent", "--show-output"];
+        let status = command(&arguments, &[("KUBECONFIG", &kubeconfig)]);
+        assert_eq!(status.code, Some(1), "{status:#?}");
+        assert_eq!(
+            status.stdout.contains("hunter2"),
+            may_execute,
+            "{status:#?}"
+        );
+        assert_eq!(
+            status.log.contains("run kubectl logs agent"),
+            !may_execute,
+            "{status:#?}"
+        );
+    }
 }
 
 #[test]
@@ -88,7 +114,7 @@ fn commands_reject_response_of_other_pod() {
         phase: "Running",
         address: Some(old.address().to_owned()),
     };
-    let server = PortForwardServer::on_host_network(vec![forwarded("old"), forwarded("new")]);
+    let server = PortForwardServer::on_host_network(vec![forwarded("old"), forwarded("new")], None);
     let kubeconfig = server.kubeconfig().display().to_string();
     for subcommand in ["status", "history"] {
         let query = |pod| command(&[subcommand, pod], &[("KUBECONFIG", &kubeconfig)]);

@@ -6,7 +6,7 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -23,6 +23,14 @@ pub struct ForwardedPod {
     pub address: Option<String>,
 }
 
+/// Whose network the Pods use.
+#[derive(Clone)]
+enum Network {
+    Pod,
+    /// The node's network. Commands in a Pod reach the supervisor with this root directory, or are forbidden.
+    Host(Option<PathBuf>),
+}
+
 /// The mock server. It runs until the test process exits.
 pub struct PortForwardServer {
     dir: TempDir,
@@ -30,23 +38,23 @@ pub struct PortForwardServer {
 
 impl PortForwardServer {
     pub fn start(pods: Vec<ForwardedPod>) -> PortForwardServer {
-        PortForwardServer::serve(pods, None, false)
+        PortForwardServer::serve(pods, None, Network::Pod)
     }
 
-    /// Like `start`, but the Pods have `hostNetwork`.
-    pub fn on_host_network(pods: Vec<ForwardedPod>) -> PortForwardServer {
-        PortForwardServer::serve(pods, None, true)
+    /// Like `start`, but the Pods have `hostNetwork`. With a supervisor's root directory, the server also runs commands.
+    pub fn on_host_network(pods: Vec<ForwardedPod>, root: Option<PathBuf>) -> PortForwardServer {
+        PortForwardServer::serve(pods, None, Network::Host(root))
     }
 
     /// Like `start`, but reads all objects from a real API server.
     pub fn in_front_of(client: Client, pods: Vec<ForwardedPod>) -> PortForwardServer {
-        PortForwardServer::serve(pods, Some(client), false)
+        PortForwardServer::serve(pods, Some(client), Network::Pod)
     }
 
     fn serve(
         pods: Vec<ForwardedPod>,
         upstream: Option<Client>,
-        host_network: bool,
+        network: Network,
     ) -> PortForwardServer {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
@@ -59,9 +67,10 @@ impl PortForwardServer {
         let pods = Arc::new(pods);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (pods, upstream) = (Arc::clone(&pods), upstream.clone());
+                let (pods, upstream, network) =
+                    (Arc::clone(&pods), upstream.clone(), network.clone());
                 std::thread::spawn(move || {
-                    handle_connection(stream, &pods, upstream, host_network);
+                    handle_connection(stream, &pods, upstream, &network);
                 });
             }
         });
@@ -78,7 +87,7 @@ fn handle_connection(
     mut stream: TcpStream,
     pods: &[ForwardedPod],
     upstream: Option<Client>,
-    host_network: bool,
+    network: &Network,
 ) {
     let mut head = Vec::new();
     let mut byte = [0];
@@ -96,6 +105,12 @@ fn handle_connection(
         let pod = pods.iter().find(|pod| pod.name == name).expect("a Pod");
         return forward(stream, &head, pod);
     }
+    if path.ends_with("/exec") {
+        return match network {
+            Network::Host(Some(root)) => execute(stream, &head, &target, root),
+            _ => drop(stream.write_all(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")),
+        };
+    }
     if let Some(client) = upstream {
         let request = http::Request::get(&target).body(Vec::new()).unwrap();
         return respond(
@@ -111,7 +126,7 @@ fn handle_connection(
     // A client that uses the port of the proxy's probe is refused.
     let proxy =
         json!({"name": "proxy", "readinessProbe": {"httpGet": {"path": "/readyz", "port": 15021}}});
-    let spec = json!({"hostNetwork": host_network, "containers": [proxy, {"name": "app", "command": [BINARY, "run"]}]});
+    let spec = json!({"hostNetwork": matches!(network, Network::Host(_)), "containers": [proxy, {"name": "app", "command": [BINARY, "run"]}]});
     let items: Vec<Value> = pods
         .iter()
         .filter(is_selected)
@@ -180,6 +195,22 @@ fn forward(mut stream: TcpStream, head: &str, pod: &ForwardedPod) {
     while let Ok(length @ 1..) = upstream.read(&mut chunk) {
         send(&mut stream, 0, &chunk[..length]);
     }
+}
+
+/// Runs the kubesup command of an `exec` request, and sends its stdout on channel 1.
+fn execute(mut stream: TcpStream, head: &str, target: &str, root: &Path) {
+    upgrade(&mut stream, head);
+    let target = target.replace("%2F", "/").replace("%3D", "=");
+    assert!(target.contains("container=app"), "{target}");
+    let parameters = target.split(['?', '&']);
+    let words: Vec<&str> = parameters
+        .filter_map(|it| it.strip_prefix("command="))
+        .collect();
+    assert_eq!(words[0], BINARY);
+    let root = root.display().to_string();
+    let outcome = super::kubesup::command(&words[1..], &[("KUBESUP_ROOT", &root)]);
+    send(&mut stream, 1, outcome.stdout.as_bytes());
+    close(stream);
 }
 
 /// Performs the WebSocket closing handshake. After an abrupt close, kube discards the messages that it has not delivered.

@@ -13,7 +13,7 @@ mod supervisor;
 
 use arguments::{Arguments, Subcommand};
 pub(super) use disclosure::Disclosure;
-pub(super) use group::query_pod;
+pub(super) use group::{Query, query_pod};
 use supervisor::Supervisor;
 
 use super::failure::exit_code;

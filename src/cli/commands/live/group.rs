@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::FusedFuture as _;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use http::{Method, StatusCode};
+use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::port_forward::{self, Cluster, Forwarded, PodSelection, SelectedPod};
 use kubesup_service::history::Change;
 use kubesup_service::status_body::HistoryBody;
@@ -37,6 +38,26 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Each poll queries every Pod through the API server.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The timeout for a command in the container of a Pod with `hostNetwork`. The response from its port is used after that.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A document that the commands request from a Pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::commands) enum Query {
+    Status,
+    History,
+}
+
+impl Query {
+    /// Returns the name of the document, which is also the name of the command that prints it.
+    fn name(self) -> &'static str {
+        match self {
+            Query::Status => "status",
+            Query::History => "history",
+        }
+    }
+}
+
 /// The response of a Pod, or the reason why the query failed.
 struct Reported {
     pod: String,
@@ -54,7 +75,7 @@ pub(super) async fn status(
     let mut displayed = None;
     let mut failed = None;
     loop {
-        let all = match gather(remote, process_env, disclosure, "/v1/status").await {
+        let all = match gather(remote, process_env, disclosure, Query::Status).await {
             Ok(all) => all,
             // Keep watching through an outage after the first successful poll.
             Err(Failure::Query(reason)) if displayed.is_some() => {
@@ -120,7 +141,7 @@ pub(super) async fn history(
     filter: &HistoryFilter,
 ) -> Result<i32, Failure> {
     let wanted = filter.resolve(now(), output);
-    let all = gather(remote, process_env, disclosure, "/v1/history").await?;
+    let all = gather(remote, process_env, disclosure, Query::History).await?;
     let mut changes: Vec<(Change, String, Value)> = Vec::new();
     let mut failures = Vec::new();
     for pod_result in &all {
@@ -180,7 +201,7 @@ async fn gather(
     remote: &RemoteTarget,
     process_env: &ProcessEnv,
     disclosure: Disclosure,
-    path: &str,
+    query: Query,
 ) -> Result<Vec<Reported>, Failure> {
     let (cluster, pods) = select(remote, process_env).await?;
     let token = token(process_env);
@@ -189,7 +210,7 @@ async fn gather(
     let queries = pods.iter().enumerate().map(|(index, pod)| async move {
         (
             index,
-            pod_result(cluster, pod, remote.port, path, token, disclosure).await,
+            pod_result(cluster, pod, remote.port, query, token, disclosure).await,
         )
     });
     let mut pending = stream::iter(queries).buffer_unordered(MAX_CONCURRENT_QUERIES);
@@ -213,14 +234,14 @@ async fn gather(
 pub(in crate::commands) async fn query_pod(
     cluster: &Cluster,
     name: &str,
-    path: &str,
+    query: Query,
     process_env: &ProcessEnv,
     disclosure: Disclosure,
 ) -> Result<String, String> {
     let selection = PodSelection::Pods(vec![name.to_owned()]);
     let pods = cluster.pods(&selection).await?;
     let pod = pods.first().ok_or("Pod not found")?;
-    let reported = pod_result(cluster, pod, None, path, token(process_env), disclosure).await;
+    let reported = pod_result(cluster, pod, None, query, token(process_env), disclosure).await;
     reported.response
 }
 
@@ -233,7 +254,7 @@ async fn pod_result(
     cluster: &Cluster,
     named: &SelectedPod,
     port: Option<u16>,
-    path: &str,
+    query: Query,
     token: Option<&[u8]>,
     disclosure: Disclosure,
 ) -> Reported {
@@ -246,7 +267,7 @@ async fn pod_result(
         Some((_, Some(reason))) => Err(reason),
         Some((pod, None)) => {
             let port = port.unwrap_or_else(|| port_forward::port(pod));
-            let shares_port = pod.spec.as_ref().and_then(|spec| spec.host_network) == Some(true);
+            let shares_port = kubesup_state::pod::has_host_network(pod);
             let full_name = format!("{}/{}", cluster.namespace, named.name);
             let headers = RequestHeaders {
                 token,
@@ -254,7 +275,16 @@ async fn pod_result(
                 pod: shares_port.then_some(&full_name),
                 ..RequestHeaders::default()
             };
-            let response = forward_request(cluster, &named.name, port, path, headers).await;
+            let path = format!("/v1/{}", query.name());
+            let mut response = forward_request(cluster, &named.name, port, &path, headers).await;
+            // The history omits values without a placeholder.
+            if shares_port
+                && let Ok(text) = &mut response
+                && (query == Query::History || has_hidden_text(text))
+                && let Some(complete) = query_control_socket(cluster, pod, query, disclosure).await
+            {
+                *text = complete;
+            }
             // A waiting container is the likely cause, so prefer its reason.
             response.map_err(|reason| match reason {
                 QueryError::Unreachable(reason) => port_forward::waiting(pod).unwrap_or(reason),
@@ -266,6 +296,27 @@ async fn pod_result(
         pod: named.name.clone(),
         response,
     }
+}
+
+/// Returns a document with the values and the output that the port of a Pod with `hostNetwork` does not serve, if the
+/// caller may run commands in the Pod.
+async fn query_control_socket(
+    cluster: &Cluster,
+    pod: &Pod,
+    query: Query,
+    disclosure: Disclosure,
+) -> Option<String> {
+    let mut arguments = vec![query.name(), "--output=json"];
+    if disclosure == Disclosure::All {
+        arguments.push("--show-output");
+    }
+    let text = timeout(EXEC_TIMEOUT, cluster.run_kubesup(pod, &arguments))
+        .await
+        .ok()??;
+    serde_json::from_str::<Value>(&text)
+        .ok()?
+        .is_object()
+        .then_some(text)
 }
 
 /// The reason why a Pod query failed.

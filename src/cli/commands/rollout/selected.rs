@@ -27,7 +27,7 @@ use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupName, GroupTarget};
-use crate::commands::live::{self, Disclosure};
+use crate::commands::live::{self, Disclosure, Query};
 use crate::display::changes::parse_history;
 
 /// The time that a report waits for the response of a Pod.
@@ -259,7 +259,7 @@ impl<'a> SelectedGroup<'a> {
             return;
         };
         let history = async |pod: &str| -> Vec<_> {
-            let text = self.query(pod, "/v1/history").await.unwrap_or_default();
+            let text = self.query(pod, Query::History).await.unwrap_or_default();
             let entries = parse_history(&text).unwrap_or_default();
             entries.into_iter().map(|(change, _)| change).collect()
         };
@@ -432,7 +432,7 @@ impl<'a> SelectedGroup<'a> {
     }
 
     async fn status(&self, pod: &str) -> Option<StatusBody<Change>> {
-        serde_json::from_str(&self.query(pod, "/v1/status").await?).ok()
+        serde_json::from_str(&self.query(pod, Query::Status).await?).ok()
     }
 
     async fn is_stable(&self, revision: ConfigMapRevisionId) -> bool {
@@ -472,10 +472,10 @@ impl<'a> SelectedGroup<'a> {
         Err(Failure::Query(printable::line(&message).into_owned()))
     }
 
-    /// Returns a Pod's response to a request for this path, if the caller may forward the Pod's port.
-    async fn query(&self, pod: &str, path: &str) -> Option<String> {
+    /// Returns a Pod's response to a query, if the caller may forward the Pod's port.
+    async fn query(&self, pod: &str, query: Query) -> Option<String> {
         let cluster = self.cluster()?;
-        let querying = live::query_pod(&cluster, pod, path, self.process_env, self.disclosure);
+        let querying = live::query_pod(&cluster, pod, query, self.process_env, self.disclosure);
         timeout(QUERY_TIMEOUT, querying).await.ok()?.ok()
     }
 
