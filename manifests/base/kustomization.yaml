@@ -6,7 +6,7 @@
 #   namePrefix: shop-
 #   labels: [{pairs: {app.kubernetes.io/name: shop}, includeSelectors: true}]
 #
-# The rollout component sets `rollout: canary`. Without it, all replicas apply a ConfigMap edit together.
+# The rollout component provides the canary. Without it, all replicas apply a ConfigMap edit together.
 #
 # You provide the workload:
 # - Set serviceAccountName: kubesup and serviceName: peers. kustomize adds the name prefix to both.

@@ -335,6 +335,21 @@ pub fn try_minimal_chart(values: &Value) -> Result<Vec<Value>, String> {
 
 #[test]
 #[ignore = "needs helm: run make test"]
+fn chart_exits_after_crash_unless_values_choose_restarts() {
+    let on_exit = |annotations: Value| {
+        let objects = render_minimal_chart(&json!({"workload": {"annotations": annotations}}));
+        let pod = &find_object(&objects, "StatefulSet", "shop-main")["spec"]["template"];
+        pod["metadata"]["annotations"]["kubesup.dev/on-exit"].clone()
+    };
+    assert_eq!(on_exit(json!({})), "restart-until-healthy");
+    let restart = json!({"kubesup.dev/on-exit": "restart"});
+    assert_eq!(on_exit(restart), "restart");
+    let budget = json!({"kubesup.dev/restart-budget": "unlimited"});
+    assert_eq!(on_exit(budget), Value::Null);
+}
+
+#[test]
+#[ignore = "needs helm: run make test"]
 fn workload_values_override_chart_fields() {
     let objects = render_minimal_chart(&json!({"workload": {
         "annotations": {"kubesup.dev/config": "shop-config,extra"},

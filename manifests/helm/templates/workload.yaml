@@ -2,6 +2,8 @@
 {{- $w := .Values.workload }}
 {{- $labels := dict "app.kubernetes.io/name" $release "kubesup.dev/supervised" "true" }}
 {{- $annotations := dict "kubesup.dev/config" (printf "%s-config" $release) }}
+{{- /* Kubernetes counts each crash of a healthy program, unless the user has chosen a restart budget. */}}
+{{- if not (hasKey (default dict $w.annotations) "kubesup.dev/restart-budget") }}{{ $_ := set $annotations "kubesup.dev/on-exit" "restart-until-healthy" }}{{ end }}
 {{- if .Values.templates }}{{ $_ := set $annotations "kubesup.dev/templates" (printf "%s-templates" $release) }}{{ end }}
 {{- if .Values.hooks }}{{ $_ := set $annotations "kubesup.dev/hooks" (printf "%s-hooks" $release) }}{{ end }}
 {{- if .Values.components.rollout }}

@@ -36,6 +36,10 @@ fn every_file_of_project_follows_kind() {
         let objects = build(&dir, "prod");
         let spec = &find(&objects, kind)["spec"];
         assert_eq!(spec["replicas"], replicas);
+        assert_eq!(
+            spec["template"]["metadata"]["annotations"]["kubesup.dev/on-exit"],
+            "restart-until-healthy"
+        );
         assert_eq!(spec["serviceName"] == "prod-web", kind == "StatefulSet");
         let has_budget = objects.iter().any(|it| it["kind"] == "PodDisruptionBudget");
         assert_eq!(has_budget, kind != "DaemonSet");

@@ -15,6 +15,8 @@ spec:
         kubesup.dev/config: config
         kubesup.dev/templates: templates
         kubesup.dev/hooks: hooks
+        # Exit if a healthy program crashes, so that Kubernetes counts a restart.
+        kubesup.dev/on-exit: restart-until-healthy
         # If nginx refuses a reload, it only logs the error. A new worker confirms the reload.
         kubesup.dev/reconfigure: signal:HUP
         kubesup.dev/reconfigure-confirm: workers

@@ -51,7 +51,9 @@ spec:
         # To restart a hung program, uncomment this setting. The health check must need a response from the program,
         # and must not test a dependency, whose outage would restart every program.
         # kubesup.dev/on-health-failure: restart
-        # Exit if the program crashes twice in ten minutes, so that Kubernetes counts a restart and your alerts fire.
+        # Exit if a healthy program crashes, so that Kubernetes counts a restart and your alerts fire.
+        kubesup.dev/on-exit: restart-until-healthy
+        # Also exit if the program fails to start twice in ten minutes.
         kubesup.dev/restart-budget: 2/10m
 
 {{#if links}}
