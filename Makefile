@@ -95,8 +95,8 @@ test-system: ## Run the tests that need root, a browser or Debian's programs
 	@{ tests/tools/programs.sh && tests/tools/browser.sh && tests/tools/monitoring/operator.sh; } >/dev/null
 	@tests/run.py $@
 
-test-node-short: node-programs ## Run the README, the guides, two official image layouts and Habitat packages on a real node
-	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && \
+test-node-short: node-programs ## Run the README, the guides, the tests of Secrets, two image layouts and Habitat packages on a real node
+	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && $(node) tests/node/secrets.sh && \
 	  $(node) tests/node/stock/with-habitat.sh redis unprivileged-file redis-offline; $(call summary,$(rest_of_node))
 
 compare-short: ## Run four scenarios of make compare

@@ -41,7 +41,7 @@ prepare_node
 serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
 tests=()
 [ $# -gt 0 ] || set -- example project tutorial experiment daily file_environments templates stalls secret udp hang kinds \
-  project_guides leader worker stuck_worker environments helm_3 helm_4 gate renewal unknown_annotation
+  password project_guides leader worker stuck_worker environments helm_3 helm_4 gate renewal unknown_annotation
 for name; do
   "test_$name" &
   tests+=($!)

@@ -1,6 +1,9 @@
 //! Tests the findings of `kubesup check` for a silent loss of protection, and for deadlocks.
 
-use super::{GOOD, NON_ROOT, annotated, assert_findings, check, findings, valid_with, with_field};
+use super::{
+    GOOD, NON_ROOT, annotated, assert_findings, check, findings, valid_with, with_field,
+    with_memory,
+};
 use crate::support::kubesup::command;
 use crate::support::repository;
 
@@ -239,7 +242,8 @@ fn canary_accepts_files_that_restart_program() {
     assert_findings(&canary_with(&restart, &["init"]), &[]);
 
     let secret = "---\napiVersion: v1\nkind: Secret\nmetadata: {name: tls}\n";
-    let with_secret = |hook| canary_with("kubesup.dev/files: secret/tls", &[hook]) + secret;
+    let with_secret =
+        |hook| with_memory(&canary_with("kubesup.dev/files: secret/tls", &[hook])) + secret;
     assert_findings(&with_secret("file-updated"), &[]);
     assert_findings(&with_secret("init"), &[]);
 }

@@ -154,7 +154,8 @@ fn probes_succeed_with_endless_bodies() {
 #[test]
 #[ignore = "needs time to run under load: run make test-exhaustive"]
 fn probes_succeed_with_excess_watch_streams() {
-    assert_probes_survive_flood(OTHER, Behavior::Watch);
+    // Without a token, only a local client can open a stream.
+    assert_probes_survive_flood(SAME, Behavior::Watch);
 }
 
 /// With a limit of 64 file descriptors, a flood must leave enough for hooks, files and new connections.
