@@ -15,7 +15,9 @@ mod checkpoints;
 mod dependencies;
 mod nesting;
 mod partials;
+mod reservation;
 mod scan;
+mod size;
 #[cfg(any(test, feature = "test-support"))]
 pub mod test_support;
 
@@ -231,13 +233,13 @@ impl Templates {
         secret_paths: &SecretPaths,
         limits: &Limits,
     ) -> Result<Rendered, Vec<TemplateError>> {
+        let context = Context::from(context);
         let scope = Scope {
-            guard: &Guard::new(limits),
+            guard: &Guard::new(limits, context.data()),
             secret_paths,
             undefined_refs: &UndefinedRefs::new(self.unknown),
             root_arguments: &self.root_arguments,
         };
-        let context = Context::from(context);
         let mut rendered = Rendered::default();
         let mut errors = Vec::new();
         for registry in &self.registries {

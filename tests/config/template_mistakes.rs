@@ -106,6 +106,16 @@ fn enormous_output_is_rejected() {
     assert_template_is_rejected(&in_partial_block, &[TOO_MUCH_OUTPUT]);
 }
 
+/// An empty search string matches around each character, so the result would have 3.6 GB.
+#[test]
+fn enormous_intermediate_value_is_rejected() {
+    let text = "x".repeat(60_000);
+    assert_template_is_rejected(
+        &format!(r#"{{{{strReplace "{text}" "" "{text}"}}}}"#),
+        &["faulty.conf, line 1, column 1: an intermediate value exceeds the limit of 16 MiB"],
+    );
+}
+
 #[test]
 fn partial_cycle_is_rejected() {
     assert_template_is_rejected(

@@ -2,17 +2,18 @@
 //!
 //! The engine has no callback for an iteration of its `each` helper or for a partial, and either can repeat without
 //! writing any output. Every block therefore starts with a call to a helper, which also records the block's
-//! [shadowed arguments](shadowed).
+//! [shadowed arguments](shadowed). Each element with arguments runs inside a [`reservation`].
 
 use std::collections::HashMap;
 
 use handlebars::template::{Parameter, Subexpression, TemplateElement};
 use handlebars::{
-    Context, Handlebars, Helper, HelperDef, HelperResult, Output, RenderContext, RenderErrorReason,
-    Renderable as _, Template,
+    Context, Handlebars, Helper, HelperDef, HelperResult, Output, RenderContext, Renderable as _,
+    Template,
 };
 
 use super::helpers::Scope;
+use super::reservation::{self, RESERVATION, Reservation};
 use super::shadowed::{self, RootArgument};
 use crate::package::location::Location;
 
@@ -45,10 +46,19 @@ pub(super) fn insert(
         {
             // The engine renders this body into its own buffer, which has no limit.
             let inner = std::mem::take(body);
-            body.elements.push(checkpoint(Vec::new(), Some(inner)));
+            body.elements
+                .push(call(CHECKPOINT, Vec::new(), Some(inner)));
+        }
+        if reservation::is_needed(element) {
+            let mut body = Template::new();
+            body.elements.push(std::mem::replace(
+                element,
+                TemplateElement::Comment(String::new()),
+            ));
+            *element = call(RESERVATION, Vec::new(), Some(body));
         }
     }
-    template.elements.insert(0, checkpoint(indexes, None));
+    template.elements.insert(0, call(CHECKPOINT, indexes, None));
     // The engine finds the line of an error by the index of the element.
     if let Some(position) = template.mapping.first().cloned() {
         template.mapping.insert(0, position);
@@ -57,18 +67,19 @@ pub(super) fn insert(
 
 /// Returns the blocks that an element contains.
 pub(super) fn bodies(element: &mut TemplateElement) -> impl Iterator<Item = &mut Template> {
-    use TemplateElement::{DecoratorBlock, HelperBlock, PartialBlock};
+    use TemplateElement::{DecoratorBlock, Expression, HelperBlock, PartialBlock};
     let bodies = match element {
-        HelperBlock(block) => [block.template.as_mut(), block.inverse.as_mut()],
+        // Only the calls that this module inserts are expressions with a body.
+        HelperBlock(block) | Expression(block) => [block.template.as_mut(), block.inverse.as_mut()],
         PartialBlock(block) | DecoratorBlock(block) => [block.template.as_mut(), None],
         _ => [None, None],
     };
     bodies.into_iter().flatten()
 }
 
-/// Returns a call to the [`Checkpoint`] helper.
-fn checkpoint(parameters: Vec<Parameter>, body: Option<Template>) -> TemplateElement {
-    let name = Parameter::Name(CHECKPOINT.to_owned());
+/// Returns a call to a helper.
+fn call(helper: &str, parameters: Vec<Parameter>, body: Option<Template>) -> TemplateElement {
+    let name = Parameter::Name(helper.to_owned());
     let mut element = *Subexpression::new(name, parameters, HashMap::new()).element;
     if let TemplateElement::Expression(call) = &mut element {
         call.template = body;
@@ -76,9 +87,10 @@ fn checkpoint(parameters: Vec<Parameter>, body: Option<Template>) -> TemplateEle
     element
 }
 
-/// Registers the helper that the checkpoints call.
+/// Registers the helpers that [`insert`] adds calls to.
 pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'rc>) {
     render.register_local_helper(CHECKPOINT, Box::new(Checkpoint(scope)));
+    render.register_local_helper(RESERVATION, Box::new(Reservation(scope.guard)));
 }
 
 /// A helper that counts a block, or renders its body with limited output if it has a body.
@@ -103,10 +115,8 @@ impl HelperDef for Checkpoint<'_> {
         }
         let guard = scope.guard;
         match helper.template() {
-            Some(body) => body.render(registry, context, render, &mut guard.output(out, 0)),
-            None => guard
-                .enter_block()
-                .map_err(|exceeded| RenderErrorReason::NestedError(Box::new(exceeded)).into()),
+            Some(body) => guard.buffer(out, |out| body.render(registry, context, render, out)),
+            None => Ok(guard.enter_block()?),
         }
     }
 }

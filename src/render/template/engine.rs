@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicUsize;
 
 use handlebars::{
     Context, Handlebars, RenderContext, RenderError, RenderErrorReason, Renderable as _,
@@ -161,7 +162,8 @@ impl Registry {
         helpers::register(&mut render, scope);
         checkpoints::register(&mut render, scope);
         let mut text = StringOutput::new();
-        let mut output = scope.guard.output(&mut text, written);
+        let written = AtomicUsize::new(written);
+        let mut output = scope.guard.output(&mut text, &written);
         template.render(&self.handlebars, context, &mut render, &mut output)?;
         Ok(text.into_string()?)
     }

@@ -1,15 +1,20 @@
 //! Registers the template helpers: Habitat's ten helpers, including their quirks, and kubesup's additions.
 
+mod buffer;
 mod each;
 mod equality;
 mod lists;
 mod log;
+mod lookup;
 pub(super) mod missing;
 mod numbers;
 mod serialize;
 mod text;
 mod values;
 
+use std::borrow::Cow;
+
+use buffer::Buffer;
 use each::{EACH_ALIVE, EACH_READY};
 use equality::Equality;
 use handlebars::{
@@ -20,7 +25,9 @@ use kubesup_settings::keys::hint;
 use serde_json::Value;
 
 use super::limits::Guard;
+use super::reservation::owned_size;
 use super::shadowed::RootArgument;
+use super::size;
 use super::undefined::UndefinedRefs;
 use crate::package::redaction::{SecretPaths, token};
 
@@ -67,6 +74,7 @@ pub(super) fn register<'rc>(render: &mut RenderContext<'_, 'rc>, scope: Scope<'r
         Box::new(missing::RecordMissing(scope.undefined_refs)),
     );
     render.register_local_helper("log", Box::new(log::Log));
+    render.register_local_helper("lookup", Box::new(lookup::Lookup(scope.guard)));
     for equality in [Equality::Equal, Equality::NotEqual] {
         render.register_local_helper(equality.name(), Box::new(equality));
     }
@@ -144,6 +152,7 @@ const VALUE_HELPERS: &[(&str, Run<Value>)] = &[
     ("joinHostPort", text::join_host_port),
 ];
 
+/// A helper. It must reserve each allocation whose size depends on its arguments, before it makes the allocation.
 type Run<T> = fn(&Arguments<'_>) -> Result<T, RenderError>;
 
 /// The arguments of a helper call.
@@ -178,16 +187,39 @@ impl<'a> Arguments<'a> {
     }
 
     /// Runs a helper. If it fails for lack of a value that the Pod may have, the result is empty.
-    fn run<T: Default>(&self, helper: Run<T>) -> Result<T, RenderError> {
+    fn run<T: Default + Into<Value>>(&self, helper: Run<T>) -> Result<Value, RenderError> {
         let is_unknown = |argument: &PathAndJson<'_>| {
             self.scope.undefined_refs.unknown.any()
                 && argument.try_get_constant_value().is_none()
                 && values::is_unset(argument.value())
         };
-        match helper(self) {
-            Err(_) if self.given.iter().any(is_unknown) => Ok(T::default()),
-            result => result,
-        }
+        let (guard, held) = (self.scope.guard, self.scope.guard.held());
+        let result: Value = match helper(self) {
+            Err(_) if guard.exceeded().is_none() && self.given.iter().any(is_unknown) => {
+                T::default().into()
+            }
+            result => result?.into(),
+        };
+        // Only the result outlives the call.
+        guard.reset_to(held.saturating_sub(self.given.iter().map(owned_size).sum()));
+        self.reserve(size::of(&result))?;
+        Ok(result)
+    }
+
+    /// Counts memory that the helper is about to allocate, and fails at the limit.
+    fn reserve(&self, bytes: usize) -> Result<(), RenderError> {
+        Ok(self.scope.guard.reserve(bytes)?)
+    }
+
+    /// Returns a copy of a value, and fails at the limit.
+    fn copy(&self, value: &Value) -> Result<Value, RenderError> {
+        self.reserve(size::of(value))?;
+        Ok(value.clone())
+    }
+
+    /// Returns an empty buffer, for a result whose size is not known in advance.
+    fn buffer(&self) -> Buffer<'a> {
+        Buffer::new(self.scope.guard)
     }
 
     /// Returns whether a message can include the argument.
@@ -206,12 +238,12 @@ impl<'a> Arguments<'a> {
         text.ok_or_else(|| self.mismatch(index, "a string"))
     }
 
-    /// Returns a copy of a string, or the text of a number or boolean.
-    fn scalar(&self, index: usize) -> Result<String, RenderError> {
+    /// Returns a string, or the text of a number or boolean.
+    fn scalar(&self, index: usize) -> Result<Cow<'a, str>, RenderError> {
         let value = self.value(index)?;
         match value {
-            Value::String(text) => Ok(text.clone()),
-            Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
+            Value::String(text) => Ok(text.into()),
+            Value::Number(_) | Value::Bool(_) => Ok(value.to_string().into()),
             _ => Err(self.mismatch(index, "a string, a number or a boolean")),
         }
     }
@@ -260,14 +292,13 @@ fn kind(value: &Value) -> &'static str {
 struct Text<'b>(&'static str, Run<String>, Scope<'b>);
 
 impl HelperDef for Text<'_> {
-    fn call<'reg: 'rc, 'rc>(
+    fn call_inner<'reg: 'rc, 'rc>(
         &self,
         helper: &Helper<'rc>,
         registry: &'reg Handlebars<'reg>,
         context: &'rc Context,
         render: &mut RenderContext<'reg, 'rc>,
-        out: &mut dyn Output,
-    ) -> HelperResult {
+    ) -> Result<ScopedJson<'rc>, RenderError> {
         let missing = |argument: &&PathAndJson<'rc>| argument.is_value_missing();
         for missing in helper.params().iter().filter(missing) {
             if registry.strict_mode() {
@@ -279,11 +310,22 @@ impl HelperDef for Text<'_> {
                 self.2.undefined_refs.missing(path, context, render);
             }
         }
+        let text = Arguments::new(self.0, helper, context, self.2).run(self.1)?;
+        Ok(ScopedJson::Derived(text))
+    }
+
+    fn call<'reg: 'rc, 'rc>(
+        &self,
+        helper: &Helper<'rc>,
+        registry: &'reg Handlebars<'reg>,
+        context: &'rc Context,
+        render: &mut RenderContext<'reg, 'rc>,
+        out: &mut dyn Output,
+    ) -> HelperResult {
         // Write directly to the output, as Habitat does. The indentation of a partial is not applied to a multiline
         // result.
-        let text = Arguments::new(self.0, helper, context, self.2).run(self.1)?;
-        out.write(&text)?;
-        Ok(())
+        let text = self.call_inner(helper, registry, context, render)?;
+        Ok(out.write(text.as_json().as_str().unwrap_or_default())?)
     }
 }
 
@@ -308,6 +350,7 @@ impl HelperDef for Computed<'_> {
         if helper.params().is_empty() {
             let value = render.evaluate(context, self.0)?;
             if !value.is_missing() {
+                arguments.reserve(size::of(value.as_json()))?;
                 return Ok(value);
             }
             self.2.undefined_refs.missing(self.0, context, render);

@@ -5,6 +5,7 @@ use serde_json::{Number, Value};
 
 use super::Arguments;
 use super::equality::is_equal;
+use crate::template::size;
 
 /// `{{split "a,b" ","}}` returns the parts of a string. An empty string has no parts.
 pub(super) fn split(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
@@ -16,6 +17,7 @@ pub(super) fn split(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     if text.is_empty() {
         return Ok(Value::Array(Vec::new()));
     }
+    arguments.reserve(text.len() + text.split(separator).count() * size::VALUE)?;
     Ok(text.split(separator).collect())
 }
 
@@ -42,6 +44,7 @@ pub(super) fn sort(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
         Some(_) => arguments.string(1)?,
         None => "",
     };
+    arguments.reserve(size::of(list))?;
     let keyed = items.iter().map(|item| {
         let mut fields = path.split_terminator('.');
         Some((

@@ -4,6 +4,7 @@ use handlebars::RenderError;
 use serde_json::Value;
 
 use super::Arguments;
+use crate::template::size;
 
 /// The maximum argument of `range`, which creates the whole list in memory. This is enough for all port numbers.
 const MAX_RANGE: usize = 100_000;
@@ -16,6 +17,7 @@ pub(super) fn range(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     if length > MAX_RANGE {
         return Err(arguments.error(&format!("argument 1 must not exceed {MAX_RANGE}")));
     }
+    arguments.reserve(length * size::VALUE)?;
     Ok((0..length).collect())
 }
 

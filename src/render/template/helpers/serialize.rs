@@ -13,16 +13,21 @@ use super::Arguments;
 use crate::package::display::find_nulls;
 use crate::package::document::{DATETIME, is_datetime};
 use crate::package::value_path::dotted;
+use crate::template::size;
 
 /// Serializes to JSON with two-space indentation, and preserves the key order.
 pub(super) fn to_json(arguments: &Arguments<'_>) -> Result<String, RenderError> {
-    let text = serde_json::to_string_pretty(&WithDates(Dates::Strings, arguments.value(0)?));
-    text.map_err(|_| arguments.error("Can't serialize parameter to JSON"))
+    let mut buffer = arguments.buffer();
+    serde_json::to_writer_pretty(&mut buffer, &WithDates(Dates::Strings, arguments.value(0)?))
+        .map_err(|_| arguments.error("Can't serialize parameter to JSON"))?;
+    buffer.finish()
 }
 
 /// Serializes a table as a TOML document, and any other value as a TOML value.
 pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let value = arguments.value(0)?;
+    // This serializer writes only to memory.
+    arguments.reserve(toml_size(value, 0))?;
     let shown = WithDates(Dates::Native, value);
     let text = if value.is_object() && !is_datetime(value) {
         toml::to_string(&shown)
@@ -47,6 +52,39 @@ pub(super) fn to_toml(arguments: &Arguments<'_>) -> Result<String, RenderError> 
     })
 }
 
+/// Returns an upper limit for the size of a value as TOML. The header of a table repeats its `path` bytes, and so does
+/// the error for a null.
+fn toml_size(value: &Value, path: usize) -> usize {
+    /// The quotes and separators around a key or a value.
+    const SYNTAX: usize = 8;
+    let escaped = |text: &str| {
+        let escapes = text.bytes().map(|byte| match byte {
+            b'"' | b'\\' | b'\n' | b'\t' => 1,
+            _ if byte.is_ascii_control() => "u0000".len(),
+            _ => 0,
+        });
+        SYNTAX + text.len() + escapes.sum::<usize>()
+    };
+    match value {
+        Value::String(text) => escaped(text),
+        Value::Array(items) => {
+            let items = items.iter().map(|item| toml_size(item, path));
+            items.fold(SYNTAX, usize::saturating_add)
+        }
+        Value::Object(table) => {
+            let entries = table.iter().map(|(key, value)| {
+                let key = escaped(key);
+                toml_size(value, path + key).saturating_add(key)
+            });
+            entries.fold(SYNTAX + path, usize::saturating_add)
+        }
+        Value::Null => SYNTAX + path,
+        Value::Bool(_) => SYNTAX,
+        // The serializer does not use exponents.
+        Value::Number(number) => SYNTAX + number.as_f64().unwrap_or_default().to_string().len(),
+    }
+}
+
 /// Serializes to YAML without the `---` line.
 pub(super) fn to_yaml(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     yaml(arguments, arguments.value(0)?)
@@ -55,6 +93,7 @@ pub(super) fn to_yaml(arguments: &Arguments<'_>) -> Result<String, RenderError> 
 /// Like [`to_yaml`], but quotes strings that a YAML 1.1 parser would read as another type.
 pub(super) fn to_yaml_11(arguments: &Arguments<'_>) -> Result<String, RenderError> {
     let value = arguments.value(0)?;
+    let held = arguments.scope.guard.held();
     let text = yaml(arguments, value)?;
     // Find an unused marker to put around these strings. The marker is later replaced with quotes.
     let used: HashSet<usize> = text
@@ -65,7 +104,13 @@ pub(super) fn to_yaml_11(arguments: &Arguments<'_>) -> Result<String, RenderErro
         .find(|number| !used.contains(number))
         .unwrap_or(0);
     let mark = format!("q{free}q");
+    // The first text only served to find the marker.
+    drop(text);
+    arguments.scope.guard.reset_to(held);
+    arguments.reserve(size::of(value))?;
     let marked = yaml(arguments, &marked(value, &mark))?;
+    arguments.scope.guard.reset_to(held);
+    arguments.reserve(2 * marked.len())?;
     let mut quoted = String::with_capacity(marked.len());
     for (number, part) in marked.split(&mark).enumerate() {
         if number > 0 {
@@ -77,8 +122,10 @@ pub(super) fn to_yaml_11(arguments: &Arguments<'_>) -> Result<String, RenderErro
 }
 
 fn yaml(arguments: &Arguments<'_>, value: &Value) -> Result<String, RenderError> {
-    let text = serde_yaml::to_string(&WithDates(Dates::Strings, value));
-    text.map_err(|_| arguments.error("Can't serialize parameter to YAML"))
+    let mut buffer = arguments.buffer();
+    serde_yaml::to_writer(&mut buffer, &WithDates(Dates::Strings, value))
+        .map_err(|_| arguments.error("Can't serialize parameter to YAML"))?;
+    buffer.finish()
 }
 
 /// Adds the marker around each string or key that YAML 1.1 would read as another type.

@@ -10,14 +10,14 @@ pub(super) fn default(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let fallback = arguments.value(0)?;
     let value = arguments.value(1)?;
     let chosen = if is_unset(value) { fallback } else { value };
-    Ok(chosen.clone())
+    arguments.copy(chosen)
 }
 
 /// `{{required "message" value}}` returns the value, or fails with the message.
 pub(super) fn required(arguments: &Arguments<'_>) -> Result<Value, RenderError> {
     let message = arguments.string(0)?;
     match arguments.values.get(1) {
-        Some(value) if !is_unset(value) => Ok((*value).clone()),
+        Some(value) if !is_unset(value) => arguments.copy(value),
         _ if arguments.may_show(0) => Err(arguments.error(message)),
         _ => Err(arguments.error(HIDDEN)),
     }

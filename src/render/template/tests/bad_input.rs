@@ -132,8 +132,15 @@ fn rejects_deep_partial_chain() {
     assert!(render_files(&files[200..], json!({}), Strictness::Lenient).is_ok());
 }
 
+/// The limit assumes the stack of a main thread, which the render thread also has. A test thread has a quarter of it.
 #[test]
 fn nesting_renders_at_limit_and_fails_beyond() {
+    let half_of_main = std::thread::Builder::new().stack_size(4 << 20);
+    let thread = half_of_main.spawn(assert_nesting_limit).expect("a thread");
+    thread.join().expect("no panic");
+}
+
+fn assert_nesting_limit() {
     let nested = |count: usize| {
         format!(
             "\n{}x{}",

@@ -151,3 +151,100 @@ fn nested_partials_can_iterate_thousand_members() {
     let files = render_files(&files, thousand_members(), Strictness::Lenient).expect("files");
     assert_eq!(files["a"].len(), 4 * files["d"].len());
 }
+
+const VALUES: &str = "an intermediate value exceeds the limit of 16 MiB";
+
+/// An expression for a string of 10 MB. Two such strings exceed the limit.
+const LARGE: &str =
+    r#"(strReplace "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx" "x" @root.text)"#;
+
+/// Asserts that a template without output exceeds the limit for values. `LARGE` in the template is that expression.
+fn assert_value_is_rejected(template: &str) {
+    let text = format!("\n{}", template.replace("LARGE", LARGE));
+    let error = error_of(&package(&[("p", ""), ("t", &text)]), &Limits::default());
+    assert!(error.contains("t, line 2, "), "{template}: {error}");
+    assert!(error.contains(VALUES), "{template}: {error}");
+}
+
+#[test]
+fn helper_results_have_size_limit() {
+    for expression in [
+        r#"strReplace text "" text"#,
+        "strJoin (range 100) text",
+        "strConcat LARGE",
+        "b64encode LARGE",
+        "indent 1 LARGE",
+        "trim LARGE",
+        "quote LARGE",
+        "shellQuote LARGE",
+        "urlencode LARGE",
+        "toUppercase LARGE",
+        "toLowercase LARGE",
+        "joinHostPort LARGE 1",
+        "default 1 LARGE",
+        r#"required "" LARGE"#,
+        r#"split (strConcat text text text) "x""#,
+        "toJson LARGE",
+        "toToml LARGE",
+        "toYaml LARGE",
+        "toYaml11 LARGE",
+        r#"lookup (split LARGE ",") 0"#,
+    ] {
+        assert_value_is_rejected(&format!("{{{{#if ({expression})}}}}{{{{/if}}}}"));
+    }
+}
+
+#[test]
+fn arguments_and_blocks_share_size_limit() {
+    let many = |argument: &str| format!("{{{{log {}}}}}", format!("{argument} ").repeat(100));
+    for template in [
+        many("(range 100000)"),
+        many(r#"(lookup this "text")"#),
+        many("(default 1 text)"),
+        format!("{{{{#with (trim text)}}}}{}{{{{/with}}}}", many("this")),
+        "{{#with LARGE}}{{#with LARGE}}{{/with}}{{/with}}".to_owned(),
+        "{{#with LARGE as |it|}}{{#if it}}{{/if}}{{/with}}".to_owned(),
+    ] {
+        assert_value_is_rejected(&template);
+    }
+}
+
+#[test]
+fn contexts_of_partials_have_size_limit() {
+    // The context triples at each level.
+    let nested = "{{#> p a=this b=this}}".repeat(6) + &"{{/p}}".repeat(6);
+    for template in [
+        &nested,
+        "{{> p LARGE}}",
+        "{{> p a=LARGE}}",
+        "{{> p text a=1}}",
+    ] {
+        assert_value_is_rejected(template);
+    }
+}
+
+#[test]
+fn nested_partial_blocks_share_output_limit() {
+    let text = "{{#> p}}{{text}}".repeat(6) + &"{{/p}}".repeat(6);
+    let error = error_of(&package(&[("p", ""), ("t", &text)]), &small());
+    assert!(error.contains(OUTPUT), "{error}");
+}
+
+#[test]
+fn toml_headers_count_toward_size_limit() {
+    let context = json!({"table": {"k".repeat(100_000): vec![json!({}); 200]}});
+    let error = super::fails("{{#if (toToml table)}}{{/if}}", context);
+    assert!(error.contains(VALUES), "{error}");
+}
+
+#[test]
+fn dropped_values_do_not_count_toward_size_limit() {
+    let chain = format!(
+        "{{{{len {}text{}}}}}",
+        "(trim ".repeat(100),
+        ")".repeat(100)
+    );
+    assert_eq!(super::render(&chain, context()), "200000");
+    let repeated = format!("{{{{#each (range 3)}}}}{{{{len {LARGE}}}}} {{{{/each}}}}");
+    assert_eq!(super::render(&repeated, context()), "10000000 ".repeat(3));
+}
