@@ -183,14 +183,15 @@ impl Files {
     }
 }
 
-/// Returns whether the file has a manifest extension. Editor and file manager artifacts are excluded.
+/// Returns whether the file has a manifest extension, in any letter case. Editor and file manager artifacts are
+/// excluded.
 pub(super) fn is_manifest(path: &Path) -> bool {
     let extension = path.extension();
     let name = path.file_name().and_then(|name| name.to_str());
     extension.is_some_and(|extension| {
         ["yaml", "yml", "json"]
             .iter()
-            .any(|accepted| extension == *accepted)
+            .any(|accepted| extension.eq_ignore_ascii_case(accepted))
     }) && !name.is_some_and(is_ignored_file)
 }
 

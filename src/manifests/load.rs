@@ -129,7 +129,11 @@ const HELM_SYNTAX: [&str; 3] = ["{{-", ".Values.", ".Release."];
 
 fn file(text: &ManifestFile, collected: &mut Collected) {
     let file = text.name.rsplit('/').next().unwrap_or_default();
-    if text.is_discovered && IGNORED_FILES.contains(&file) {
+    let with_lowercase_extension = match file.rsplit_once('.') {
+        Some((stem, extension)) => format!("{stem}.{}", extension.to_ascii_lowercase()),
+        None => file.to_owned(),
+    };
+    if text.is_discovered && IGNORED_FILES.contains(&with_lowercase_extension.as_str()) {
         let notice = skip_notice(&text.name, file);
         collected.objects.notices.push(notice);
         return;
@@ -318,6 +322,12 @@ mod tests {
     }
 
     const A: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n";
+
+    #[test]
+    fn extension_matches_in_any_case() {
+        let objects = load_files(&[("a.YAML", A), ("values.YAML", "kind: [")]).expect("objects");
+        assert_eq!(names(&objects.config_maps), ["a"]);
+    }
 
     #[test]
     fn reads_directory_like_kubectl() {

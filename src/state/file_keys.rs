@@ -29,10 +29,12 @@ const FILE_EXTENSIONS: [&str; 20] = [
     "xml",
 ];
 
-/// Returns whether an entry is a file, based on its extension or on multiline or binary content.
+/// Returns whether an entry is a file, based on its extension in any letter case, or on multiline or binary content.
 pub fn is_file(key: &str, content: &[u8]) -> bool {
-    let extension = key.rsplit_once('.').map(|(_, extension)| extension);
-    match extension {
+    let extension = key
+        .rsplit_once('.')
+        .map(|(_, extension)| extension.to_ascii_lowercase());
+    match extension.as_deref() {
         Some(extension) if DOCUMENT_EXTENSIONS.contains(&extension) => false,
         Some(extension) if FILE_EXTENSIONS.contains(&extension) => true,
         _ => str::from_utf8(content).map_or(true, |text| text.trim_end().contains(['\n', '\r'])),
@@ -49,6 +51,7 @@ mod tests {
             ("nginx.conf", &b"a\nb\n"[..]),
             ("application.properties", b"a=b"),
             ("my.cnf", b""),
+            ("app.INI", b"a=b"),
             ("Caddyfile", b":80\nrespond ok\n"),
             ("tls.key", b"-----BEGIN\r\n-----END\r\n"),
             ("logo", b"\x89PNG\xff"),
@@ -58,6 +61,7 @@ mod tests {
         for (key, content) in [
             ("app.toml", &b"a = 1\nb = 2\n"[..]),
             ("prometheus.yml", b"a: 1\nb: 2\n"),
+            ("values.YAML", b"a: 1\nb: 2\n"),
             ("server.port", b"8080\n"),
             ("greeting", b"hello\r\n"),
             ("app.env", b"production"),

@@ -15,7 +15,7 @@ pub(super) fn locate(package: &str, root: Option<&Path>) -> Result<PathBuf, Stri
     let path = Path::new(package);
     if path
         .extension()
-        .is_some_and(|extension| extension == "hart")
+        .is_some_and(|extension| extension.eq_ignore_ascii_case("hart"))
     {
         let reason = "kubesup does not install packages; run hab pkg install in the image build and pass the package identifier";
         return Err(reason.to_owned());
@@ -206,6 +206,7 @@ mod tests {
                 "./x.hart",
                 "kubesup does not install packages; run hab pkg install",
             ),
+            ("./x.HART", "kubesup does not install packages"),
             ("nginx", "to run a program, use kubesup run --"),
             ("a//b", "expected ORIGIN/NAME"),
             ("a/../b", "expected ORIGIN/NAME"),

@@ -322,6 +322,21 @@ mod tests {
     }
 
     #[test]
+    fn document_extension_matches_in_any_case() {
+        let document = document([
+            ("a.JSON", br#"{"x": 1}"#),
+            ("b.YAML", b"x: 2\ny: 2"),
+            ("c.Toml", b"x = 3"),
+        ]);
+        let (layers, errors) = documents(&document);
+        assert_eq!(errors, []);
+        let values: Vec<_> = layers.iter().map(|layer| &layer.table["x"]).collect();
+        assert_eq!(values, [1, 2, 3]);
+        let (dotted_keys, errors) = super::scalars(&document, &Map::new());
+        assert!(dotted_keys.is_none() && errors.is_empty(), "{errors:?}");
+    }
+
+    #[test]
     fn documents_are_ordered_by_name_without_dotted_keys() {
         let (layers, errors) = documents(&document([
             ("b.json", br#"{"x": 2}"#),

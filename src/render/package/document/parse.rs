@@ -24,9 +24,10 @@ pub enum Format {
 }
 
 impl Format {
-    /// Returns the format for the file extension of a ConfigMap key, or `None` if the key is not a document.
+    /// Returns the format for the file extension of a ConfigMap key, in any letter case, or `None` if the key is not a
+    /// document.
     pub fn of(key: &str) -> Option<Format> {
-        match key.rsplit_once('.')?.1 {
+        match key.rsplit_once('.')?.1.to_ascii_lowercase().as_str() {
             "toml" => Some(Format::Toml),
             "yaml" | "yml" => Some(Format::Yaml),
             "json" => Some(Format::Json),
