@@ -160,7 +160,7 @@ fn render(
     unknown: UnknownValues,
 ) -> Vec<Finding> {
     let settings = target.settings;
-    let mut renderer = Renderer::allowing(unknown);
+    let mut renderer = Renderer::cancelled_by(target.cancel).allowing(unknown);
     let result = match target.completeness {
         Completeness::Complete => renderer
             .make_for(Roles::All, state, base, settings, target.paths)

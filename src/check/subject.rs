@@ -247,10 +247,7 @@ fn is_replicated(workload: &Document) -> bool {
 fn is_single_with_surge(workload: &Document, manifests: &Manifests) -> bool {
     let replicas = workload.value.pointer("/spec/replicas");
     let replicas = replicas.and_then(serde_json::Value::as_u64);
-    let name = workload.text("/metadata/name");
-    let is_autoscaled = manifests
-        .objects()
-        .any(|(_, other)| other.text("/spec/scaleTargetRef/name") == name);
+    let is_autoscaled = manifests.autoscalers(workload).next().is_some();
     workload.kind() == "Deployment"
         && workload.text("/spec/strategy/type") != Some("Recreate")
         && replicas.unwrap_or(1) == 1
@@ -272,14 +269,10 @@ fn has_surge(workload: &Document) -> bool {
 
 fn max_replicas(workload: &Document, manifests: &Manifests) -> u64 {
     let count = |document: &Document, path| document.value.pointer(path)?.as_u64();
-    let name = workload.text("/metadata/name");
     let autoscaled = manifests
-        .objects()
-        .filter(|(_, other)| other.text("/spec/scaleTargetRef/name") == name)
+        .autoscalers(workload)
         // The second field belongs to KEDA's `ScaledObject`.
-        .filter_map(|(_, it)| {
-            count(it, "/spec/maxReplicas").or(count(it, "/spec/maxReplicaCount"))
-        });
+        .filter_map(|it| count(it, "/spec/maxReplicas").or(count(it, "/spec/maxReplicaCount")));
     let counts = autoscaled.chain(count(workload, "/spec/replicas"));
     counts.max().unwrap_or_default()
 }

@@ -1,5 +1,8 @@
 //! Defines the inputs for checking one container.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
 use k8s_openapi::api::core::v1::Service;
 use kubesup_manifests::{MissingKey, Objects};
 use kubesup_render::package::{Package, overlay};
@@ -34,6 +37,8 @@ pub struct Target<'a> {
     pub completeness: Completeness,
     /// The directories for rendered files.
     pub paths: &'a Paths,
+    /// A flag that stops the render when its time is up.
+    pub cancel: &'a Arc<AtomicBool>,
 }
 
 /// How much of the package is available to the check.

@@ -1,7 +1,6 @@
 //! Finds a Role that lets the Pods take part in a canary rollout, but not read their own workload or form a large
 //! group.
 
-use kubesup_manifests::Document;
 use kubesup_rollout::{MAX_MEMBERS, WorkloadKind};
 use kubesup_settings::Settings;
 use serde_json::Value;
@@ -28,10 +27,7 @@ pub fn workload_role(
         rbac::workload(serde_json::from_value::<WorkloadKind>(workload.kind().into()).ok()?);
     let name = workload.text("/metadata/name")?;
     let roles = Roles::of(subject, manifests)?;
-    if roles
-        .rules()
-        .any(|rule| covers_object(rule, permission, name))
-    {
+    if roles.rules(permission, name).next().is_some() {
         return None;
     }
     let role = roles.naming(&state)?;
@@ -75,8 +71,8 @@ pub fn large_group_role(
         permission, names, ..
     } = rbac::rollout_reports(&state);
     let is_granted = |name: &str, verb: &str| {
-        let mut granted = roles.rules();
-        granted.any(|rule| covers_object(rule, permission, name) && covers(rule, "verbs", verb))
+        let mut granted = roles.rules(permission, name);
+        granted.any(|rule| covers(rule, "verbs", verb))
     };
     let mut names = names.iter();
     if names.all(|name| permission.verbs.iter().all(|verb| is_granted(name, verb))) {
@@ -90,47 +86,41 @@ pub fn large_group_role(
     Some(finding.with_suggestion(&fix))
 }
 
-/// The Roles in a Pod's namespace and the `ClusterRole`s, with their names.
-struct Roles<'a>(Vec<(&'a String, &'a Document)>);
+/// The Roles in a Pod's namespace and the `ClusterRole`s.
+struct Roles<'a> {
+    manifests: &'a Manifests,
+    namespace: &'a str,
+}
 
 impl<'a> Roles<'a> {
-    fn of(subject: &Subject, manifests: &'a Manifests) -> Option<Roles<'a>> {
-        let prefix = format!("Role {}/", subject.pod.metadata.namespace.as_deref()?);
-        let roles = manifests
-            .objects()
-            .filter(|(object, it)| object.starts_with(&prefix) || it.kind() == "ClusterRole");
-        Some(Roles(roles.collect()))
+    fn of(subject: &'a Subject, manifests: &'a Manifests) -> Option<Roles<'a>> {
+        let namespace = subject.pod.metadata.namespace.as_deref()?;
+        Some(Roles {
+            manifests,
+            namespace,
+        })
     }
 
-    fn rules(&self) -> impl Iterator<Item = &Value> {
-        self.0.iter().flat_map(|(_, role)| rules(role))
+    /// Returns the rules that apply to the permission's resource with this name. Ignores the verbs.
+    fn rules(&self, permission: Permission, name: &str) -> impl Iterator<Item = &Value> {
+        let named = self.manifests.rules(self.namespace, Some(name));
+        let all = named.chain(self.manifests.rules(self.namespace, None));
+        all.map(|(_, rule)| rule).filter(move |rule| {
+            covers(rule, "apiGroups", permission.group)
+                && covers(rule, "resources", permission.resource)
+        })
     }
 
     /// Returns the name of the first Role that has a rule for the object with this name.
     fn naming(&self, name: &str) -> Option<&str> {
-        let mut roles = self.0.iter();
-        let (role, _) =
-            roles.find(|(_, it)| rules(it).any(|rule| lists(rule, "resourceNames", name)))?;
+        let (role, _) = self.manifests.rules(self.namespace, Some(name)).next()?;
         Some(role)
     }
-}
-
-/// Returns whether a rule applies to the permission's resource with this name. Ignores the verbs.
-fn covers_object(rule: &Value, permission: Permission, name: &str) -> bool {
-    let names = rule.get("resourceNames").and_then(Value::as_array);
-    covers(rule, "apiGroups", permission.group)
-        && covers(rule, "resources", permission.resource)
-        && (names.is_none_or(Vec::is_empty) || lists(rule, "resourceNames", name))
 }
 
 /// Returns whether a list in a rule has this value or a wildcard.
 fn covers(rule: &Value, field: &str, value: &str) -> bool {
     lists(rule, field, value) || lists(rule, field, "*")
-}
-
-fn rules(role: &Document) -> impl Iterator<Item = &Value> {
-    let rules = role.value.get("rules").and_then(Value::as_array);
-    rules.into_iter().flatten()
 }
 
 /// Returns whether a list in a rule has this value.

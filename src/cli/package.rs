@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 pub use entry::FileSystem;
+pub(crate) use entry::MAX_FILE;
 use entry::{FileId, FileType};
 use kubesup_os::files::watched_file;
 use kubesup_render::package::error::{DirectoryError, DirectoryWarning, WarningKind};

@@ -124,11 +124,13 @@ impl Renderer {
         }
     }
 
-    /// Creates a renderer that reports no error or warning for the absence of the unknown values.
-    pub fn allowing(unknown: UnknownValues) -> Renderer {
+    /// Makes the renderer report no error or warning for the absence of the unknown values.
+    #[must_use]
+    pub fn allowing(self, unknown: UnknownValues) -> Renderer {
         Renderer {
             unknown,
-            ..Renderer::default()
+            parsed: None,
+            ..self
         }
     }
 
@@ -402,8 +404,8 @@ impl Renderer {
             // Free the previous templates first, so that only one version is in memory.
             self.parsed = None;
             let (templates, install) = both(
-                template::compile(&package, strictness),
-                template::compile_install(&package, strictness),
+                template::compile_within(&package, strictness, &self.limits),
+                template::compile_install(&package, strictness, &self.limits),
             )
             .map_err(|errors| ConfigErrors::located(Kind::Template, errors))?;
             self.parsed = Some(Parsed {

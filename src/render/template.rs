@@ -14,6 +14,7 @@ pub mod undefined;
 mod checkpoints;
 mod dependencies;
 mod nesting;
+mod parser;
 mod partials;
 mod reservation;
 mod scan;
@@ -22,6 +23,7 @@ mod size;
 pub mod test_support;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use dependencies::BindUse;
 pub use dependencies::{Bound, NamedFields, PeerUse, Reach};
@@ -80,13 +82,23 @@ impl Rendered {
 
 /// Parses all templates, or returns all errors.
 pub fn compile(package: &Package, strictness: Strictness) -> Result<Templates, Vec<TemplateError>> {
-    parse(groups(package), strictness).map(Templates::with_checkpoints)
+    compile_within(package, strictness, &Limits::default())
+}
+
+/// Parses like [`compile`], and fails if the parse is canceled.
+pub fn compile_within(
+    package: &Package,
+    strictness: Strictness,
+    limits: &Limits,
+) -> Result<Templates, Vec<TemplateError>> {
+    parse(groups(package), strictness, &limits.cancel).map(Templates::with_checkpoints)
 }
 
 /// Parses the templates of the `install` hook, if any.
 pub fn compile_install(
     package: &Package,
     strictness: Strictness,
+    limits: &Limits,
 ) -> Result<Templates, Vec<TemplateError>> {
     let hook = package
         .install
@@ -96,7 +108,7 @@ pub fn compile_install(
         ("hooks", hook.collect()),
         ("config_install", named(&package.config_install)),
     ];
-    parse(groups, strictness).map(Templates::with_checkpoints)
+    parse(groups, strictness, &limits.cancel).map(Templates::with_checkpoints)
 }
 
 /// Returns whether a template is valid and names `kube.replicas` or `kube.first_ordinal`.
@@ -105,7 +117,11 @@ pub fn names_replicas(text: &str) -> bool {
         origin: "".into(),
         text: text.to_owned(),
     };
-    let templates = parse(vec![("config", vec![("", &source)])], Strictness::Lenient);
+    let templates = parse(
+        vec![("config", vec![("", &source)])],
+        Strictness::Lenient,
+        &AtomicBool::new(false),
+    );
     templates.is_ok_and(|templates| templates.reads.reach.named.replicas)
 }
 
@@ -143,7 +159,11 @@ fn named(files: &BTreeMap<String, Source>) -> Vec<(&str, &Source)> {
         .collect()
 }
 
-fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Vec<TemplateError>> {
+fn parse(
+    groups: Vec<Group<'_>>,
+    strictness: Strictness,
+    cancel: &AtomicBool,
+) -> Result<Templates, Vec<TemplateError>> {
     let sources = || {
         groups
             .iter()
@@ -159,7 +179,10 @@ fn parse(groups: Vec<Group<'_>>, strictness: Strictness) -> Result<Templates, Ve
     for (directory, files) in groups.iter().filter(|(_, files)| !files.is_empty()) {
         let mut registry = Registry::new(directory, strictness);
         for (name, source) in files {
-            errors.extend(registry.add(name, source).err());
+            match registry.add(name, source, cancel) {
+                Err(error) if cancel.load(Ordering::Relaxed) => return Err(vec![error]),
+                result => errors.extend(result.err()),
+            }
         }
         registries.push(registry);
     }

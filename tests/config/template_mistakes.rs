@@ -59,7 +59,6 @@ fn nested_loops_with_empty_bodies_are_rejected() {
     assert_template_is_rejected(SLOW, &[TOO_MANY_BLOCKS, TIMED_OUT]);
 }
 
-/// The command has no timeout.
 #[test]
 #[ignore = "needs time to run under load: run make test"]
 fn render_command_rejects_endless_loops() {
@@ -74,6 +73,33 @@ fn render_command_rejects_endless_loops() {
     for part in expected {
         assert!(outcome.log.contains(part), "{}", outcome.log);
     }
+}
+
+/// Returns the error of `kubesup render` for a template.
+fn render_error(template: &str) -> String {
+    let package = demo_package();
+    package.write("config/app.conf", template);
+    let [template, defaults] = ["config/app.conf", "default.toml"]
+        .map(|name| package.path().join(name).display().to_string());
+    let outcome = command(&["render", &template, "-d", &defaults, "-n"], &[]);
+    assert_ne!(outcome.code, Some(0), "{}", outcome.log);
+    outcome.log
+}
+
+#[test]
+#[ignore = "waits for the time limit: run make test"]
+fn render_command_cancels_slow_loop() {
+    let error = render_error("{{#each (range 100000)}}{{len (toYaml (range 50000))}}{{/each}}");
+    assert!(
+        error.contains("canceled because it took too long"),
+        "{error}"
+    );
+}
+
+#[test]
+fn render_command_rejects_large_file() {
+    let error = render_error(&"x".repeat((16 << 20) + 1));
+    assert!(error.contains("app.conf: it exceeds 16 MiB"), "{error}");
 }
 
 /// Each iteration is so slow that the loops would need minutes to reach the block limit.

@@ -2,9 +2,14 @@
 //! hooks.
 
 pub mod arguments;
+pub(super) mod time_limit;
 
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use kubesup_os::files::{FilesError, Secrecy, export};
 use kubesup_render::package::location::Location;
@@ -20,6 +25,7 @@ use super::failure::print_error;
 use super::inspect::write;
 use super::local_inputs::{self, LocalInputs};
 use crate::commands::render::arguments::{Arguments, Output, RenderTarget, Template, Verbosity};
+use crate::package::MAX_FILE;
 use crate::{ProcessEnv, StartError, inputs};
 
 /// Renders the template or package, or returns all errors.
@@ -31,7 +37,7 @@ pub fn render(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), Sta
     };
     let written = match &arguments.target {
         RenderTarget::Template(template) => {
-            let (name, text) = render_template(template, &log)?;
+            let (name, text) = time_limit::run(|cancel| render_template(template, cancel, &log))?;
             if template.output == Output::Stdout {
                 write(format!("{text}\n").as_bytes())?;
             }
@@ -63,12 +69,13 @@ pub fn render(arguments: &Arguments, process_env: &ProcessEnv) -> Result<(), Sta
 /// Renders a single template, and returns its file name and content.
 fn render_template(
     template: &Template,
+    cancel: &Arc<AtomicBool>,
     log: &dyn Fn(String),
 ) -> Result<(String, String), StartError> {
     let mut unreadable = Vec::new();
     let mut read = |path: &Path, description: &str| {
         log(format!("reading {description} {}", path.display()));
-        match std::fs::read_to_string(path) {
+        match read_text(path) {
             Ok(text) => Some(Source {
                 origin: Location::File(path.display().to_string()),
                 text,
@@ -107,10 +114,14 @@ fn render_template(
         config: [(name.clone(), text)].into(),
         ..Package::default()
     };
+    let limits = Limits {
+        cancel: Arc::clone(cancel),
+        ..Limits::default()
+    };
     // Report context errors and template errors together.
     let (context, templates) = match (
         mock::context(&mock),
-        template::compile(&package, Strictness::Lenient),
+        template::compile_within(&package, Strictness::Lenient, &limits),
     ) {
         (Ok(context), Ok(templates)) => (context, templates),
         (context, templates) => {
@@ -123,7 +134,7 @@ fn render_template(
         log(format!("warning: {warning}"));
     }
     let mut rendered = templates
-        .render(context, &SecretPaths::default(), &Limits::default())
+        .render(context, &SecretPaths::default(), &limits)
         .map_err(|errors| StartError::Problems(lines(errors)))?;
     for warning in undefined::locate(&package, &rendered.absent) {
         log(format!("warning: {warning}"));
@@ -137,6 +148,19 @@ fn render_template(
         .map(|(_, text)| text)
         .unwrap_or_default();
     Ok((name, text))
+}
+
+/// Reads a file or a pipe, up to the size of a file in a package.
+fn read_text(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?
+        .take(MAX_FILE + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_FILE {
+        let reason = format!("it exceeds {} MiB; pass a smaller file", MAX_FILE >> 20);
+        return Err(io::Error::other(reason));
+    }
+    String::from_utf8(bytes).map_err(io::Error::other)
 }
 
 /// Returns the first render that `kubesup run` would produce, and the file modes.
@@ -154,7 +178,10 @@ fn render_package(
         warnings,
     } = inputs;
     let paths = kubesup_service::paths(&settings, address(&settings));
-    let result = Renderer::allowing(unknown).make(&state, &base, &settings, &paths);
+    let result = time_limit::run(|cancel| {
+        let mut renderer = Renderer::cancelled_by(cancel).allowing(unknown);
+        renderer.make(&state, &base, &settings, &paths)
+    });
     let revision = result.map_err(|errors| StartError::Problems(errors.lines()))?;
     for warning in revision
         .warnings

@@ -16,7 +16,7 @@ use super::{DirectoryError, Mounts};
 /// The maximum size of a file in a package directory, in bytes.
 ///
 /// This is 16 times the capacity of a ConfigMap.
-pub(super) const MAX_FILE: u64 = 16 * 1024 * 1024;
+pub(crate) const MAX_FILE: u64 = 16 * 1024 * 1024;
 
 /// The device and inode of a directory, which identify it regardless of the path.
 pub(super) type FileId = (u64, u64);

@@ -20,7 +20,13 @@ pub(super) struct BlockError {
 #[derive(Debug, Clone, Copy)]
 struct Block<'a> {
     name: &'a str,
-    line: usize,
+    /// The offset of the opening tag.
+    at: usize,
+}
+
+/// Returns the 1-based line of an offset.
+fn line_at(text: &str, at: usize) -> usize {
+    text.get(..at).unwrap_or_default().matches('\n').count() + 1
 }
 
 /// Returns the first block error.
@@ -31,10 +37,9 @@ pub(super) fn block_error(text: &str) -> Option<BlockError> {
     for mustache in mustaches(text) {
         let word = mustache.inside.trim_start_matches('~').trim_start();
         if let Some(rest) = word.strip_prefix('#') {
-            let line = mustache.line(text);
             open.push(Block {
                 name: name(rest),
-                line,
+                at: mustache.at,
             });
         } else if let Some(rest) = word.strip_prefix('/') {
             let name = name(rest);
@@ -46,7 +51,7 @@ pub(super) fn block_error(text: &str) -> Option<BlockError> {
     }
     let last = open.last()?;
     Some(BlockError {
-        line: last.line,
+        line: line_at(text, last.at),
         reason: unclosed(last.name, "before the end of the template"),
         fixed: Some(format!("{text}{}", closing_tags(&open))),
     })
@@ -55,7 +60,7 @@ pub(super) fn block_error(text: &str) -> Option<BlockError> {
 /// Explains a closing tag that does not match the innermost open block.
 fn mismatched_close(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> BlockError {
     let (before, after) = text.split_at(at);
-    let line = before.matches('\n').count() + 1;
+    let line = line_at(text, at);
     // Any blocks opened inside the block that ends here are unclosed.
     let outer = open.iter().rposition(|block| block.name == name);
     let inner = outer
@@ -64,7 +69,7 @@ fn mismatched_close(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Bl
     let shown = truncate(name);
     match (inner.last(), open.last()) {
         (Some(last), _) => BlockError {
-            line: last.line,
+            line: line_at(text, last.at),
             reason: unclosed(
                 last.name,
                 &format!("before the {{{{/{shown}}}}} on line {line}"),
@@ -76,7 +81,7 @@ fn mismatched_close(text: &str, at: usize, name: &str, open: &[Block<'_>]) -> Bl
             reason: format!(
                 "{{{{/{shown}}}}} does not match {{{{#{}}}}} on line {}; use {{{{/{}}}}}",
                 truncate(last.name),
-                last.line,
+                line_at(text, last.at),
                 truncate(last.name)
             ),
             fixed: None,

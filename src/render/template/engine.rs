@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use handlebars::{
     Context, Handlebars, RenderContext, RenderError, RenderErrorReason, Renderable as _,
@@ -13,6 +13,8 @@ use handlebars::{
 
 use super::error::{ErrorKind, TemplateError};
 use super::helpers::{Scope, missing};
+use super::limits::Exceeded;
+use super::parser::{self, ParseError};
 use super::partials::PartialError;
 use super::{Rendered, blocks, checkpoints, helpers, nesting, partials, scan};
 use crate::package::Source;
@@ -55,10 +57,21 @@ impl Registry {
     }
 
     /// Parses and registers a template that passed the nesting check.
-    pub(super) fn add(&mut self, name: &str, source: &Source) -> Result<(), TemplateError> {
-        let parsed = catch_unwind(|| Template::compile_with_name(&source.text, name.to_owned()));
+    pub(super) fn add(
+        &mut self,
+        name: &str,
+        source: &Source,
+        cancel: &AtomicBool,
+    ) -> Result<(), TemplateError> {
+        let parsed = catch_unwind(|| parser::parse(&source.text, cancel));
         let parsed = parsed.map_err(|_| ErrorKind::Panic.at(&source.origin, None))?;
-        let template = parsed.map_err(|error| explain(source, &error))?;
+        let mut template = parsed.map_err(|error| match error {
+            ParseError::Invalid(error) => explain(source, &error, cancel),
+            ParseError::Canceled => {
+                ErrorKind::Exceeded(Exceeded::Cancelled).at(&source.origin, None)
+            }
+        })?;
+        template.name = Some(name.to_owned());
         self.handlebars.register_template(name, template);
         self.origins.insert(name.to_owned(), source.origin.clone());
         Ok(())
@@ -170,13 +183,17 @@ impl Registry {
 }
 
 /// Converts a parse error. Uses kubesup's clearer message if a block is certainly the cause.
-fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError {
+fn explain(
+    source: &Source,
+    error: &handlebars::TemplateError,
+    cancel: &AtomicBool,
+) -> TemplateError {
     let engine_error = TemplateError::parse(&source.origin, error);
     let Some(block_error) = blocks::block_error(&source.text) else {
         return engine_error;
     };
     let is_cause = match &block_error.fixed {
-        Some(fixed) => matches!(catch_unwind(|| Template::compile(fixed)), Ok(Ok(_))),
+        Some(fixed) => matches!(catch_unwind(|| parser::parse(fixed, cancel)), Ok(Ok(_))),
         None => engine_error.line() == Some(block_error.line),
     };
     if !is_cause {
@@ -185,10 +202,10 @@ fn explain(source: &Source, error: &handlebars::TemplateError) -> TemplateError 
     ErrorKind::Parse(block_error.reason).at(&source.origin, Some(block_error.line))
 }
 
-/// The maximum size of a template in bytes, multiplied by the number of its expressions.
+/// The maximum size of a template in bytes, multiplied by the number of its expressions and comments.
 ///
-/// The parser's time grows with this product, and the render timeout cannot interrupt the parser. A file that reaches
-/// the limit is usually text in another template language.
+/// For a template that [`parser`] cannot cut into pieces, the time grows with this product. A file that reaches the
+/// limit is usually text in another template language.
 const MAX_PARSE_COST: usize = 1_000_000_000;
 
 /// Rejects a template that would overflow the stack of the engine's parser, or take it too long.
@@ -196,7 +213,7 @@ pub(super) fn check_parsable(source: &Source) -> Option<TemplateError> {
     if let Err(line) = nesting::check(&source.text) {
         return Some(ErrorKind::TooDeep.at(&source.origin, Some(line)));
     }
-    let expressions = scan::mustaches(&source.text).count();
+    let expressions = scan::tags(&source.text).count();
     if expressions.saturating_mul(source.text.len()) > MAX_PARSE_COST {
         return Some(ErrorKind::TooManyExpressions(expressions).at(&source.origin, None));
     }

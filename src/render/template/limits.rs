@@ -13,8 +13,7 @@ use super::size;
 
 /// The maximum number of blocks that a render enters. Each loop iteration, partial and file also counts as a block.
 ///
-/// The render timeout is not enough. kubesup retries a render that timed out, and commands such as `kubesup check` have
-/// no timeout.
+/// The render timeout is not enough. kubesup retries a render that timed out.
 const MAX_BLOCKS: usize = 1_000_000;
 
 /// The maximum total size of the rendered files in bytes.
@@ -37,7 +36,7 @@ pub struct Limits {
     pub blocks: usize,
     /// The maximum total size of the rendered files in bytes.
     pub output_bytes: usize,
-    /// A flag that another thread sets to stop the render at its next block or helper.
+    /// A flag that another thread sets to stop a parse, or a render at its next block or helper.
     pub cancel: Arc<AtomicBool>,
 }
 

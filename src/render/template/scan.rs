@@ -4,6 +4,8 @@
 
 mod literal;
 
+use std::ops::Range;
+
 /// A `{{…}}` expression that the engine evaluates. Comments and escaped braces are excluded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mustache<'a> {
@@ -37,12 +39,38 @@ impl Mustache<'_> {
     }
 }
 
+/// A part of a template that is not text.
+#[derive(Debug)]
+pub(super) struct Tag<'a> {
+    /// The offsets of the tag, including its braces.
+    pub(super) range: Range<usize>,
+    pub(super) kind: TagKind<'a>,
+}
+
+/// The syntax of a [`Tag`].
+#[derive(Debug)]
+pub(super) enum TagKind<'a> {
+    Mustache(Mustache<'a>),
+    Comment,
+    RawStart(Mustache<'a>),
+    RawEnd(Mustache<'a>),
+}
+
 /// Returns all expressions in order. Stops at a syntax error, as the parser does.
 pub(super) fn mustaches(text: &str) -> impl Iterator<Item = Mustache<'_>> {
+    tags(text).filter_map(|tag| match tag.kind {
+        TagKind::Mustache(mustache) | TagKind::RawStart(mustache) => Some(mustache),
+        TagKind::Comment | TagKind::RawEnd(_) => None,
+    })
+}
+
+/// Returns all tags in order. Stops at a syntax error, as the parser does.
+pub(super) fn tags(text: &str) -> impl Iterator<Item = Tag<'_>> {
     let mut scanner = Scanner {
         text,
         at: 0,
         last_end: text.rfind(LONG_END).unwrap_or_default(),
+        is_in_raw_block: false,
     };
     std::iter::from_fn(move || scanner.next())
 }
@@ -52,6 +80,7 @@ struct Scanner<'a> {
     at: usize,
     /// The offset of the last `--}}`. Later comments do not need to search for this terminator.
     last_end: usize,
+    is_in_raw_block: bool,
 }
 
 const OPEN: &str = "{{";
@@ -60,24 +89,24 @@ const CLOSE: &str = "}}";
 const LONG_END: &str = "--}}";
 
 impl<'a> Scanner<'a> {
-    fn next(&mut self) -> Option<Mustache<'a>> {
+    fn next(&mut self) -> Option<Tag<'a>> {
         loop {
             let at = self.skip_text()?;
             let rest = self.text.get(at..)?;
-            if let Some(comment) = rest.strip_prefix("{{!") {
+            let kind = if rest.starts_with("{{{{") {
+                self.raw_tag(at)
+            } else if self.is_in_raw_block {
+                self.at = at + OPEN.len();
+                continue;
+            } else if let Some(comment) = rest.strip_prefix("{{!") {
                 let has_long_end = at < self.last_end;
                 self.at = self.text.len() - after_comment(comment, has_long_end)?.len();
-            } else if rest.starts_with("{{{{") {
-                let mut start = self.lex(at, 4);
-                // The content of a raw block is not scanned.
-                start.opened += 1;
-                if self.skip_raw_block().is_none() {
-                    self.at = self.text.len();
-                }
-                return Some(start);
+                TagKind::Comment
             } else {
-                return Some(self.lex(at, 2));
-            }
+                TagKind::Mustache(self.lex(at, 2))
+            };
+            let range = at..self.at;
+            return Some(Tag { range, kind });
         }
     }
 
@@ -94,23 +123,20 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Skips from the last `}}` of a raw block's opening tag to the end of its closing tag.
-    fn skip_raw_block(&mut self) -> Option<()> {
-        self.skip_close()?;
-        loop {
-            let at = self.skip_text()?;
-            if self.text.get(at..)?.starts_with("{{{{") {
-                self.lex(at, 4);
-                return self.skip_close();
-            }
-            self.at = at + OPEN.len();
+    /// Scans the opening or closing tag of a raw block.
+    fn raw_tag(&mut self, at: usize) -> TagKind<'a> {
+        let mut mustache = self.lex(at, 4);
+        self.at = match self.text.get(self.at..) {
+            Some(rest) if rest.starts_with(CLOSE) => self.at + CLOSE.len(),
+            _ => self.text.len(),
+        };
+        self.is_in_raw_block = !self.is_in_raw_block;
+        if self.is_in_raw_block {
+            mustache.opened += 1;
+            TagKind::RawStart(mustache)
+        } else {
+            TagKind::RawEnd(mustache)
         }
-    }
-
-    fn skip_close(&mut self) -> Option<()> {
-        self.text.get(self.at..)?.strip_prefix(CLOSE)?;
-        self.at += CLOSE.len();
-        Some(())
     }
 
     /// Scans from the `braces` opening braces at `at` to the next closing braces. An unclosed expression is scanned to

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use kubesup_check::{CheckedContainer, Completeness, Finding, Report, Rule, Severity, Target};
-use kubesup_manifests::{LoadError, ManifestError, Objects};
+use kubesup_check::{
+    CheckedContainer, Completeness, ExternalSecrets, Finding, Report, Rule, Severity, Target,
+};
+use kubesup_manifests::{LoadError, ManifestError, ObjectIndex};
 use kubesup_render::package::{Package, overlay};
 use kubesup_settings::ignored_files::is_ignored_file;
 use walkdir::WalkDir;
@@ -13,20 +15,17 @@ use walkdir::WalkDir;
 use crate::commands::container::Image;
 use crate::commands::inspect::{Inspected, LoadedManifests};
 use crate::commands::local_inputs::observe;
-use crate::commands::render::address;
+use crate::commands::render::{address, time_limit};
 use crate::package::{Directory, apply_local_layers};
 
 /// Checks the manifests that were loaded from `paths`.
 pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
     let LoadedManifests {
-        mut objects,
+        objects,
         manifests,
         users,
         errors,
     } = loaded;
-    // The subjects are already selected. Drop the Pods and workloads, because the objects are cloned for each subject.
-    objects.pods.clear();
-    objects.workloads.clear();
     let mut findings: Vec<Finding> = errors.iter().map(load_error).collect();
     let users = match users {
         // The Pod or its objects may be in a manifest that failed to load.
@@ -52,10 +51,10 @@ pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
             ));
         }
     }
-    let mut service_files = BTreeSet::new();
+    let (index, mut service_files) = (ObjectIndex::new(&objects), BTreeSet::new());
     let packages: Vec<_> = users
         .iter()
-        .filter_map(|user| check_container(user, &objects, &mut service_files, &mut findings))
+        .filter_map(|user| check_container(user, &index, &mut service_files, &mut findings))
         .collect();
     // After an error, a package may be unknown, and all of its files would seem unlisted.
     if !packages.is_empty()
@@ -110,23 +109,29 @@ fn files_in(directory: &Path) -> BTreeSet<String> {
 /// and hooks, if all are known.
 fn check_container(
     user: &Inspected,
-    objects: &Objects,
+    index: &ObjectIndex<'_>,
     service_files: &mut BTreeSet<String>,
     findings: &mut Vec<Finding>,
 ) -> Option<Package> {
     findings.extend(user.resolved.findings.clone());
     let settings = user.resolved.settings.as_ref()?;
     let pod_layer = user.resolved.pod_layer.as_ref()?;
-    let objects = objects.clone().scoped_to(user.subject.pod.clone());
+    let mut objects = index.named_by(&user.subject.pod, settings);
+    let mut environment = objects.environment(&user.identity());
+    environment.extend(user.environment.clone());
+    let missing_keys = objects.missing_keys(&user.identity(), &environment);
+    if !ExternalSecrets::of(&objects, settings, &missing_keys)
+        .names
+        .is_empty()
+    {
+        index.add_secret_names(&mut objects, &user.namespace);
+    }
     let directory = user.package(&objects.config_maps);
     let completed = kubesup_check::with_external_secrets(&objects, settings);
     let observed = observe(user.store(), completed);
     if let Some(state) = &observed.state {
         service_files.extend(state.inputs.files.keys().cloned());
     }
-    let mut environment = objects.environment(&user.identity());
-    environment.extend(user.environment.clone());
-    let missing_keys = objects.missing_keys(&user.identity(), &environment);
     let base = read_package(directory.as_ref(), user, findings).and_then(|package| {
         let pod = observed.pod.as_deref();
         let user_toml = kubesup_service::user_toml(settings);
@@ -135,25 +140,28 @@ fn check_container(
             .ok()
     });
     let is_complete = directory.is_some() || user.program.image == Image::Unused;
-    let target = Target {
-        subject: &user.subject,
-        namespace: &user.namespace,
-        settings,
-        layers: &user.layers,
-        pod_layer,
-        objects: &objects,
-        observed: &observed,
-        missing_keys: &missing_keys,
-        base: base.as_deref(),
-        completeness: if is_complete {
-            Completeness::Complete
-        } else {
-            Completeness::Partial
-        },
-        paths: &kubesup_service::paths(settings, address(settings)),
-    };
-    findings.extend(kubesup_check::check(&target));
-    target.package()
+    time_limit::run(|cancel| {
+        let target = Target {
+            subject: &user.subject,
+            namespace: &user.namespace,
+            settings,
+            layers: &user.layers,
+            pod_layer,
+            objects: &objects,
+            observed: &observed,
+            missing_keys: &missing_keys,
+            base: base.as_deref(),
+            completeness: if is_complete {
+                Completeness::Complete
+            } else {
+                Completeness::Partial
+            },
+            paths: &kubesup_service::paths(settings, address(settings)),
+            cancel,
+        };
+        findings.extend(kubesup_check::check(&target));
+        target.package()
+    })
 }
 
 /// Returns the package with the container's command. Adds the errors and warnings to `findings`.

@@ -1,9 +1,9 @@
 //! Reads the user's configuration files, and assigns them to ConfigMaps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read as _;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use kubesup_render::template::escape;
 use kubesup_settings::Link;
@@ -132,12 +132,23 @@ pub(super) enum FileError {
     TooLarge,
 }
 
+/// The names and the space that the valid files have taken.
+#[derive(Default)]
+struct Taken {
+    paths: BTreeSet<String>,
+    /// No destination is inside another.
+    destinations: BTreeSet<PathBuf>,
+    /// The size of the files as JSON, by directory.
+    bytes: BTreeMap<String, usize>,
+}
+
 /// Reads each `FILE[=PATH]` of `--file` and `--template`, or returns a message for each invalid file.
 pub(super) fn read(live: &[String], templates: &[String]) -> Result<Vec<ConfigFile>, Vec<String>> {
     let (mut files, mut problems) = (Vec::new(), Vec::new());
+    let mut taken = Taken::default();
     for (delivery, arguments) in [(Delivery::Live, live), (Delivery::Template, templates)] {
         for argument in arguments {
-            match read_one(delivery, argument, &files) {
+            match read_one(delivery, argument, &mut taken) {
                 Ok(file) => files.push(file),
                 Err(error) => {
                     problems.push(format!(
@@ -158,14 +169,14 @@ pub(super) fn read(live: &[String], templates: &[String]) -> Result<Vec<ConfigFi
 fn read_one(
     delivery: Delivery,
     argument: &str,
-    earlier: &[ConfigFile],
+    taken: &mut Taken,
 ) -> Result<ConfigFile, FileError> {
     let (source, destination) = match argument.split_once('=') {
-        Some((source, path)) => (source, Some(parse_destination(path, earlier)?)),
+        Some((source, path)) => (source, Some(parse_destination(path, &taken.destinations)?)),
         None => (argument, None),
     };
     let path = relative_path(source.as_ref())?;
-    if earlier.iter().any(|other| other.path == path) {
+    if taken.paths.contains(&path) {
         return Err(FileError::Duplicate);
     }
     let mut bytes = Vec::new();
@@ -188,25 +199,29 @@ fn read_one(
         content,
         destination,
     };
-    let siblings = earlier
-        .iter()
-        .filter(|other| other.directory() == file.directory());
-    if file.size() + siblings.map(ConfigFile::size).sum::<usize>() > MAX_BYTES {
+    let bytes = taken.bytes.entry(file.directory()).or_default();
+    let size = file.size();
+    if *bytes + size > MAX_BYTES {
         return Err(FileError::TooLarge);
     }
+    *bytes += size;
+    taken.paths.insert(file.path.clone());
+    taken
+        .destinations
+        .extend(file.destination.iter().map(PathBuf::from));
     Ok(file)
 }
 
-fn parse_destination(text: &str, earlier: &[ConfigFile]) -> Result<String, FileError> {
+fn parse_destination(text: &str, taken: &BTreeSet<PathBuf>) -> Result<String, FileError> {
     let path = Path::new(text);
     match Link::parse(&format!("file={text}")).as_deref() {
         Ok([link]) if link.path == path && !path.starts_with("/kubesup") => {}
         _ => return Err(FileError::Destination),
     }
-    let mut others = earlier
-        .iter()
-        .filter_map(|other| other.destination.as_ref());
-    if others.any(|other| path.starts_with(other) || Path::new(other).starts_with(path)) {
+    // The paths under a directory sort directly after it.
+    let next = taken.range(path.to_owned()..).next();
+    if path.ancestors().any(|it| taken.contains(it)) || next.is_some_and(|it| it.starts_with(path))
+    {
         return Err(FileError::Overlap);
     }
     Ok(text.to_owned())
@@ -261,12 +276,13 @@ pub(super) fn directories(all: &[ConfigFile], delivery: Delivery) -> Vec<Directo
         siblings.push(file.project_path());
     }
     let mut directories: Vec<Directory> = Vec::new();
+    let mut suffixes = BTreeSet::new();
     for (path, files) in files {
         let mut suffix = path
             .to_ascii_lowercase()
             .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         suffix.truncate(MAX_VOLUME_BYTES);
-        while suffix.ends_with('-') || directories.iter().any(|other| other.suffix == suffix) {
+        while suffix.ends_with('-') || !suffixes.insert(suffix.clone()) {
             suffix += &directories.len().to_string();
         }
         directories.push(Directory {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use kubesup_settings::command;
+use kubesup_settings::paths::SERVICES;
 
 use super::container::{Container, User};
 use super::files::{ConfigFile, relative_path};
@@ -44,6 +45,7 @@ impl<'a> Placement<'a> {
         warnings: &mut Vec<Warning>,
     ) -> Result<Self, PlacementError> {
         let mut placement = Placement::default();
+        let mut directories = BTreeSet::new();
         for file in files {
             let written = file.written_path(project);
             let Some(destination) = &file.destination else {
@@ -53,7 +55,7 @@ impl<'a> Placement<'a> {
             if container.user != User::Root {
                 let directory = parent(destination);
                 if !SYSTEM_DIRECTORIES.contains(&directory) {
-                    placement.copy(directory);
+                    directories.insert(Path::new(directory));
                 } else if is_named(file, &container.command) {
                     warnings.push(Warning::ReplacedPath {
                         path: destination.clone(),
@@ -69,16 +71,11 @@ impl<'a> Placement<'a> {
             placement.links.push(link);
             placement.paths.push((file, destination.clone()));
         }
+        // The copy of a directory includes its subdirectories.
+        let is_outermost = |it: &&&Path| !it.ancestors().skip(1).any(|it| directories.contains(it));
+        let outermost = directories.iter().filter(is_outermost);
+        placement.copies = outermost.filter_map(|it| it.to_str()).collect();
         Ok(placement)
-    }
-
-    /// Adds a directory to copy. The copy of a directory includes its subdirectories.
-    fn copy(&mut self, directory: &'a str) {
-        let is_inside = |inner: &str, outer: &str| Path::new(inner).starts_with(outer);
-        if !self.copies.iter().any(|other| is_inside(directory, other)) {
-            self.copies.retain(|other| !is_inside(other, directory));
-            self.copies.insert(directory);
-        }
     }
 
     /// Makes each word that names a file refer to the path at which the program reads it.
@@ -130,11 +127,17 @@ pub(super) fn unused_files(
         let written = file.written_path(project);
         is_named(file, command) || command.iter().any(|word| word.contains(&written))
     };
+    let texts: Vec<_> = files
+        .iter()
+        .map(|file| String::from_utf8_lossy(&file.content))
+        .collect();
+    let included: BTreeSet<&str> = texts.iter().flat_map(|text| service_paths(text)).collect();
     let is_read = |file: &ConfigFile| {
         let written = file.written_path(project);
-        let includes =
-            |other: &ConfigFile| String::from_utf8_lossy(&other.content).contains(&written);
-        file.destination.is_some() || is_in_command(file, command) || files.iter().any(includes)
+        let next = included.range(written.as_str()..).next();
+        file.destination.is_some()
+            || is_in_command(file, command)
+            || next.is_some_and(|it| it.starts_with(&written))
     };
     let is_any_read = files.iter().any(is_read);
     let is_script =
@@ -148,6 +151,14 @@ pub(super) fn unused_files(
             written: file.written_path(project),
         })
         .collect()
+}
+
+/// Returns the text from each path in a service directory to the end of its word.
+fn service_paths(text: &str) -> impl Iterator<Item = &str> {
+    text.split_whitespace().flat_map(|word| {
+        let starts = word.match_indices(SERVICES);
+        starts.filter_map(move |(at, _)| word.get(at..))
+    })
 }
 
 /// Returns whether a word of the command is the file's `FILE` or `PATH`.
