@@ -110,6 +110,8 @@ pub struct Bind {
 pub struct PackageMetadata {
     /// Whether this is an installed Habitat package, identified by an `IDENT` file.
     pub installed: bool,
+    /// Whether the directory is the source of a Habitat package, identified by a `plan.sh` or `plan.ps1` file.
+    pub is_habitat_plan: bool,
     /// The origin in `origin/name/version/release`, or `kubesup` if this is not a Habitat package.
     pub origin: String,
     /// The name of the installed package. Defaults to the service name.

@@ -20,7 +20,9 @@ use crate::restarts;
 use crate::roles::{self, Role, Roles};
 use crate::template::context::missing_port::{self, MissingPort};
 use crate::template::undefined::{self, UndefinedRef, UndefinedValue, UnknownValues};
-use crate::template::{self, Bound, Limits, PeerUse, Rendered, Strictness, Templates, context};
+use crate::template::{
+    self, Bound, Limits, PeerUse, Rendered, Strictness, Templates, context, introduced,
+};
 use crate::warning::RenderWarning;
 
 /// A valid configuration and its rendered files.
@@ -52,6 +54,33 @@ pub struct RenderedConfig {
     pub warnings: Vec<RenderWarning>,
     /// The ports of bound Services that are blank in the files, which can explain a failed check.
     pub blank_ports: Vec<MissingPort>,
+    /// The undefined values of `cfg` that are blank in the files of any rendered role.
+    blank_values: Vec<UndefinedRef>,
+}
+
+impl RenderedConfig {
+    /// Rejects an edit that prints an undefined `cfg` value, unless the configuration before the edit does so too.
+    ///
+    /// `previous` renders that configuration with the same cluster state and roles. If that fails, the edit is a
+    /// repair, and passes. So does every edit of a Habitat package or plan, which can rely on Habitat's empty string.
+    pub fn reject_new_blanks(
+        self,
+        previous: impl FnOnce() -> Option<RenderedConfig>,
+    ) -> Result<RenderedConfig, ConfigErrors> {
+        let metadata = &self.package.metadata;
+        if self.blank_values.is_empty() || metadata.installed || metadata.is_habitat_plan {
+            return Ok(self);
+        }
+        let errors = previous().map(|previous| {
+            introduced::find(&previous.blank_values, &self.blank_values, &self.package)
+        });
+        match errors {
+            Some(errors) if !errors.is_empty() => {
+                Err(ConfigErrors::located(Kind::Template, errors))
+            }
+            _ => Ok(self),
+        }
+    }
 }
 
 impl RenderedConfig {
@@ -247,6 +276,7 @@ impl Renderer {
             overrides,
             warnings,
             blank_ports,
+            blank_values: rendered.absent_cfg,
         })
     }
 

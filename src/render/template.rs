@@ -6,6 +6,7 @@ pub mod context;
 pub(crate) mod engine;
 pub mod error;
 mod helpers;
+pub(crate) mod introduced;
 pub mod limits;
 pub mod mock;
 pub mod shadowed;
@@ -65,6 +66,8 @@ pub struct Rendered {
     pub files: BTreeMap<String, String>,
     /// The undefined values that templates tried to print.
     pub absent: Vec<UndefinedRef>,
+    /// The undefined values of `cfg` that templates tried to print. Unlike `absent`, this list is complete.
+    pub absent_cfg: Vec<UndefinedRef>,
     /// The helper arguments that a block hid.
     pub shadowed: Vec<RootArgument>,
 }
@@ -76,6 +79,7 @@ impl Rendered {
         other.shadowed.retain(|it| !self.shadowed.contains(it));
         self.files.extend(other.files);
         self.absent.extend(other.absent);
+        self.absent_cfg.extend(other.absent_cfg);
         self.shadowed.extend(other.shadowed);
     }
 }

@@ -12,7 +12,7 @@ use kubesup_render::template::PeerUse;
 use kubesup_render::template::context::ZONE_LABEL;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
-use kubesup_state::{BoundLeader, ClusterState, Replicas};
+use kubesup_state::{BoundLeader, ClusterState, Inputs, Replicas};
 
 /// The inputs of a render.
 #[derive(Debug, Clone)]
@@ -29,6 +29,17 @@ pub struct RenderRequest {
     pub purpose: Purpose,
     /// The roles in which the templates must render.
     pub roles: Roles,
+    /// The revision before an edit, if the edit must not introduce an undefined value.
+    pub baseline: Option<Baseline>,
+}
+
+/// The revision with which a render compares an edit.
+#[derive(Debug, Clone)]
+pub struct Baseline {
+    /// The content of the ConfigMaps and Secrets.
+    pub inputs: Arc<Inputs>,
+    /// The package with the local layers.
+    pub base: BasePackage,
 }
 
 /// The result of a render request.
@@ -67,6 +78,7 @@ impl RenderRequest {
             paths,
             purpose,
             roles,
+            ..
         } = self;
         let base = match base {
             Ok(base) => base,
@@ -110,15 +122,27 @@ impl RenderRequest {
             reads_peers,
             config: (!waits).then(|| {
                 let config = renderer.make_for(*roles, cluster_state, base, settings, paths)?;
-                match purpose {
+                let config = match purpose {
                     Purpose::Change | Purpose::Terminating => {
-                        renderer.stage(config, *roles, cluster_state, settings, paths)
+                        renderer.stage(config, *roles, cluster_state, settings, paths)?
                     }
-                    Purpose::Demotion(_) | Purpose::Rollback => Ok(config),
-                }
+                    Purpose::Demotion(_) | Purpose::Rollback => config,
+                };
+                config.reject_new_blanks(|| self.render_baseline(renderer))
             }),
             reads_leaders,
             reads_replicas: replica_use.map(|found| found != ReplicaUse::Unused),
         }
+    }
+
+    /// Renders the baseline in place of the edit, so that only the edit can cause a difference.
+    fn render_baseline(&self, renderer: &mut Renderer) -> Option<RenderedConfig> {
+        let Baseline { inputs, base } = self.baseline.as_ref()?;
+        let mut state = ClusterState::clone(&self.cluster_state);
+        state.inputs = Arc::clone(inputs);
+        let base = base.as_ref().ok()?;
+        renderer
+            .make_for(self.roles, &state, base, &self.settings, &self.paths)
+            .ok()
     }
 }

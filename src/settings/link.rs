@@ -1,5 +1,6 @@
 //! Parses the `link` setting, such as `app.conf=/etc/app/app.conf`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// A symbolic link to a file or directory of the service.
@@ -28,10 +29,10 @@ impl Link {
     /// Parses a comma-separated list of `FILE=PATH`.
     pub fn parse(text: &str) -> Result<Vec<Link>, String> {
         let items = text.split(',').map(str::trim);
-        let mut links: Vec<Link> = Vec::new();
+        let (mut links, mut paths) = (Vec::new(), BTreeSet::new());
         for item in items.filter(|item| !item.is_empty()) {
             let link = parse_item(item).map_err(|reason| format!("{item:?}: {reason}"))?;
-            if links.iter().any(|other| other.path == link.path) {
+            if !paths.insert(link.path.clone()) {
                 return Err(format!(
                     "{item:?}: duplicate link path {}",
                     link.path.display()

@@ -343,7 +343,8 @@ macro_rules! table {
                 { rollout_timeout: Duration = positive() };
             Strict ["strict" "BOOL" Pod Is("false")]
                 "Treat undefined values in templates as errors"
-                + "By default, an undefined value renders as an empty string, as in Habitat."
+                + "Without this setting, kubesup rejects only an edit that introduces an undefined cfg value. Any other \
+                 undefined value renders as an empty string, as does every one in a Habitat package or plan."
                 { strict: bool = boolean() };
         }
     };

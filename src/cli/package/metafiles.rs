@@ -34,6 +34,11 @@ pub(super) fn read(
         }
     }
     let (mut metadata, mut problems) = habitat::metadata(&files);
+    metadata.is_habitat_plan = ["plan.sh", "plan.ps1"].iter().any(|name| {
+        file_system
+            .existing(directory.join(name), &mut errors)
+            .is_some()
+    });
     if metadata.installed {
         let ident = metadata.ident_parts();
         let root = environment::root(directory, &ident);

@@ -60,6 +60,15 @@ fn reads_all_files_of_plan() {
 }
 
 #[test]
+fn plan_file_identifies_habitat_plan() {
+    for (file, expected) in [("plan.sh", true), ("plan.ps1", true), ("build.sh", false)] {
+        let directory = plan(&[("default.toml", ""), (file, "")]);
+        let package = read(directory.path()).unwrap().package;
+        assert_eq!(package.metadata.is_habitat_plan, expected, "{file}");
+    }
+}
+
+#[test]
 fn reads_identifier_and_environment_of_installed_package() {
     let image = plan(&[
         (

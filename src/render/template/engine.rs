@@ -123,7 +123,8 @@ impl Registry {
                     rendered
                         .files
                         .insert(format!("{}/{name}", self.directory), text);
-                    rendered.absent.extend(undefined);
+                    rendered.absent_cfg.extend(undefined.in_cfg);
+                    rendered.absent.extend(undefined.first);
                     rendered.absent.truncate(max_undefined);
                 }
                 Err(error) => errors.push(error),

@@ -24,6 +24,13 @@ pub struct UndefinedRef {
     pub path: String,
 }
 
+impl UndefinedRef {
+    /// Returns the path without the prefix that selects its block.
+    pub(crate) fn name(&self) -> &str {
+        without_prefix(&self.path)
+    }
+}
+
 /// An undefined value that a template prints, with its source location. Displays as a one-line warning.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -83,6 +90,8 @@ struct Recorded {
     /// The file and path pairs already checked. Each pair is checked only once.
     seen: HashSet<(String, String)>,
     undefined: Vec<(String, String)>,
+    /// The pairs that name a value of `cfg`. An edit is compared with them, so none is omitted.
+    in_cfg: Vec<(String, String)>,
     shadowed: Vec<RootArgument>,
 }
 
@@ -106,12 +115,18 @@ impl UndefinedRefs {
             return;
         };
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
-        if recorded.undefined.len() >= MAX_PROBLEMS || path.len() > MAX_MESSAGE_CHARS {
+        if path.len() > MAX_MESSAGE_CHARS {
             return;
         }
         let is_new = recorded.seen.insert((file.clone(), path.to_owned()));
-        if is_new && is_undefined(path, self.unknown, context, render) {
+        if !is_new || !is_undefined(path, self.unknown, context, render) {
+            return;
+        }
+        if recorded.undefined.len() < MAX_PROBLEMS {
             recorded.undefined.push((file.clone(), path.to_owned()));
+        }
+        if is_in_cfg(path, context, render) {
+            recorded.in_cfg.push((file.clone(), path.to_owned()));
         }
     }
 
@@ -130,17 +145,59 @@ impl UndefinedRefs {
     }
 
     /// Returns and clears the recorded references, and prefixes their file names with `directory`.
-    pub(super) fn take(&self, directory: &str) -> Vec<UndefinedRef> {
+    pub(super) fn take(&self, directory: &str) -> FileRefs {
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         recorded.seen.clear();
-        let undefined = std::mem::take(&mut recorded.undefined).into_iter();
-        undefined
-            .map(|(file, path)| UndefinedRef {
-                file: format!("{directory}/{file}"),
-                path,
-            })
-            .collect()
+        let reference = |(file, path)| UndefinedRef {
+            file: format!("{directory}/{file}"),
+            path,
+        };
+        FileRefs {
+            first: recorded.undefined.drain(..).map(reference).collect(),
+            in_cfg: recorded.in_cfg.drain(..).map(reference).collect(),
+        }
     }
+}
+
+/// The undefined references of one file.
+pub(super) struct FileRefs {
+    /// The first references of any kind.
+    pub(super) first: Vec<UndefinedRef>,
+    /// All references to values of `cfg`.
+    pub(super) in_cfg: Vec<UndefinedRef>,
+}
+
+/// Returns a path without its leading `@root.`, `this.`, `./` and `../`.
+fn without_prefix(mut path: &str) -> &str {
+    const PREFIXES: [&str; 6] = ["@root.", "@root/", "this.", "this/", "./", "../"];
+    while let Some(rest) = PREFIXES.iter().find_map(|it| path.strip_prefix(it)) {
+        path = rest;
+    }
+    path
+}
+
+/// Returns whether a missing path names a value of this service's `cfg`, as opposed to the exports of a member.
+fn is_in_cfg<'rc>(path: &str, context: &'rc Context, render: &RenderContext<'_, 'rc>) -> bool {
+    let name = without_prefix(path);
+    let prefix = path.strip_suffix(name).unwrap_or_default();
+    let find = |path: &str| {
+        render
+            .evaluate(context, path)
+            .ok()
+            .filter(|it| !it.is_missing())
+    };
+    // The context of a partial has no path, so only the name can identify `cfg` there.
+    if name.starts_with("cfg.") || name.starts_with("cfg/") {
+        return find(&format!("{prefix}member_id")).is_none();
+    }
+    let ancestor = std::iter::successors(parent(name), |it| parent(it))
+        .chain(["this"])
+        .find_map(|it| find(&format!("{prefix}{it}")));
+    ancestor.is_some_and(|it| {
+        it.context_path()
+            .and_then(|path| path.first())
+            .is_some_and(|tree| tree == "cfg")
+    })
 }
 
 /// Returns whether the path is undefined, as opposed to unknown or temporarily missing.

@@ -101,6 +101,9 @@ impl Configuration {
             } else {
                 Roles::Current
             },
+            baseline: candidate
+                .as_ref()
+                .and_then(|candidate| self.revisions.baseline(candidate, &revision)),
         };
         let update = DiskUpdate {
             purpose,

@@ -24,6 +24,7 @@ pub(crate) use revision::Revision;
 
 use crate::cache::PreviousContainer;
 use crate::error::UpdateError;
+use crate::request::Baseline;
 
 /// Parts that are validated and accepted together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -400,6 +401,27 @@ impl Revisions {
             None => granted.clone(),
         };
         Some((candidate, revision))
+    }
+
+    /// Returns the revision that a candidate edits, or `None` if the candidate is not an edit.
+    ///
+    /// The first revision is not, and neither is the group's stable revision, to which a member must be able to return.
+    pub(crate) fn baseline(&self, candidate: &Candidate, revision: &Revision) -> Option<Baseline> {
+        let accepted = self.accepted.as_ref()?;
+        let is_stored =
+            self.attempt().is_some_and(|it| it.is_stored) && self.is_attempted(revision);
+        if candidate.has_config_maps()
+            && (is_stored || self.stable() == Some(revision.config_maps.id()))
+        {
+            return None;
+        }
+        // The deletion of an optional object always removes its values.
+        let sources = &revision.inputs.sources;
+        let mut deleted = candidate.parts.clone();
+        deleted
+            .retain(|part| sources.references.covers(part) && !sources.objects.contains_key(part));
+        let Revision { inputs, base, .. } = accepted.with(revision, &deleted);
+        Some(Baseline { inputs, base })
     }
 
     fn next_retry<'a>(

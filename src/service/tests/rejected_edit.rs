@@ -1,6 +1,6 @@
 //! Cluster state reaches the program while an edit is rejected.
 
-use kubesup_render::package::Source;
+use kubesup_render::package::{PackageMetadata, Source};
 use kubesup_state::{Delta, TypedDelta, WatchKey};
 
 use super::*;
@@ -258,4 +258,80 @@ fn failed_reload_is_retried_after_rollback() {
         assert!(writes.any(|it| it.config.files[APP].starts_with("2 fails-reload")));
         assert_ne!(member.errors(), [""; 0]);
     }
+}
+
+/// Starts a program whose file prints `cfg.old`, which is never defined, and `cfg.size`. `values` is its ConfigMap.
+fn with_values(metadata: PackageMetadata, annotations: Value, values: &str) -> Simulator {
+    let mut package = simulator::package();
+    package.metadata = metadata;
+    package.config.get_mut("app.conf").expect("a file").text =
+        "{{cfg.greeting}} {{cfg.old}}{{cfg.size}}{{#if cfg.extra}}{{cfg.extra}}{{/if}}".into();
+    let mut simulator = Simulator::of(package, &[]);
+    simulator.see_pod(annotations);
+    simulator.see_config_with("a", values);
+    assert_eq!(simulator.started, [Hook::Run]);
+    simulator
+}
+
+/// Edits the ConfigMap, and returns the file and the errors.
+fn edit_values(simulator: &mut Simulator, greeting: &str, values: &str) -> (String, Vec<String>) {
+    simulator.see_config_with(greeting, values);
+    simulator.advance(S);
+    (
+        simulator.disk[APP].clone(),
+        simulator.service.snapshot().config_errors,
+    )
+}
+
+#[test]
+fn edit_that_introduces_undefined_value_is_rejected() {
+    let mut simulator = with_values(PackageMetadata::default(), json!({}), "size = 1\nextra = 2");
+    let (file, errors) = edit_values(&mut simulator, "b", "szie = 1");
+    assert_eq!((file.as_str(), errors.len()), ("a 12", 1), "{errors:?}");
+    assert!(
+        errors[0].contains("line 1: {{cfg.size}} is undefined with this edit"),
+        "{errors:?}"
+    );
+    // `cfg.old` was already undefined, and `cfg.extra` is guarded.
+    assert_eq!(
+        edit_values(&mut simulator, "b", "size = 3"),
+        ("b 3".into(), vec![])
+    );
+}
+
+#[test]
+fn first_revision_starts_with_undefined_value() {
+    let mut simulator = with_values(PackageMetadata::default(), json!({}), "szie = 1");
+    assert_eq!(
+        simulator
+            .logged("a test, line 1: {{cfg.size}} is not defined")
+            .len(),
+        1
+    );
+    assert_eq!(
+        edit_values(&mut simulator, "b", "szie = 2"),
+        ("b ".into(), vec![])
+    );
+}
+
+#[test]
+fn habitat_package_and_plan_accept_undefined_value() {
+    for (installed, is_habitat_plan) in [(true, false), (false, true)] {
+        let metadata = PackageMetadata {
+            installed,
+            is_habitat_plan,
+            ..PackageMetadata::default()
+        };
+        let mut simulator = with_values(metadata, json!({}), "size = 1");
+        assert_eq!(edit_values(&mut simulator, "b", ""), ("b ".into(), vec![]));
+    }
+}
+
+#[test]
+fn deleted_optional_object_removes_printed_value() {
+    let optional = json!({"kubesup.dev/config": "c?"});
+    let mut simulator = with_values(PackageMetadata::default(), optional, "size = 1");
+    simulator.delete_config();
+    simulator.advance(10 * S);
+    assert_eq!(simulator.disk[APP], "default ");
 }

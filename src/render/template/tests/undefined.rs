@@ -185,3 +185,55 @@ fn explicit_and_defined_arguments_are_not_shadowed() {
         {{#with cfg.none}}{{else}}{{default 1 cfg.tls}}{{/with}}{{> part}}";
     assert_eq!(shadowed(text), [""; 0]);
 }
+
+/// Returns the undefined `cfg` values of a template, which can include `part`.
+fn in_cfg(text: &str) -> Vec<String> {
+    let member = json!({"member_id": "a", "cfg": {}});
+    let context = json!({
+        "cfg": {"none": null, "server": {"host": "h"}, "hosts": ["a"]},
+        "svc": {"leader": null, "members": [member], "me": member}, "bind": {}, "sys": {},
+    });
+    let package = package(&[("t", text), ("part", "{{#if it}}{{cfg.x}}{{/if}}")]);
+    let rendered = compile(&package, Strictness::Lenient)
+        .expect("templates")
+        .render(context, &SecretPaths::default(), &Limits::default())
+        .expect("files");
+    rendered
+        .absent_cfg
+        .iter()
+        .map(|it| it.name().to_owned())
+        .collect()
+}
+
+#[test]
+fn undefined_cfg_values_are_found_in_blocks_and_partials() {
+    for (text, name) in [
+        ("{{cfg.x}}", "cfg.x"),
+        ("{{strConcat cfg.server.x}}", "cfg.server.x"),
+        ("{{#with cfg.server}}{{x}}{{/with}}", "x"),
+        ("{{#with cfg.server as |it|}}{{it.x}}{{/with}}", "it.x"),
+        (
+            "{{#each cfg.hosts}}{{cfg.server.host}}{{/each}}",
+            "cfg.server.host",
+        ),
+        ("{{#each svc.members}}{{../cfg.x}}{{/each}}", "cfg.x"),
+        ("{{#each svc.members}}{{@root.cfg.x}}{{/each}}", "cfg.x"),
+        ("{{> part it=1}}", "cfg.x"),
+    ] {
+        assert_eq!(in_cfg(text), [name], "{text}");
+    }
+    let warnings: Vec<String> = (0..60).map(|it| format!("{{{{x{it}}}}}")).collect();
+    assert_eq!(in_cfg(&(warnings.concat() + "{{cfg.x}}")), ["cfg.x"]);
+}
+
+#[test]
+fn guarded_values_and_cluster_state_are_not_undefined_cfg() {
+    for text in [
+        "{{#if cfg.x}}{{cfg.x}}{{/if}}{{default 1 cfg.x}}{{toJson cfg.x}}{{cfg.none.x}}",
+        "{{svc.leader.cfg.x}}{{bind.db.first.cfg.x}}{{svc.me.cfg.x}}{{sys.x}}{{$value}}",
+        "{{#each svc.members}}{{cfg.x}}{{> part it=1}}{{/each}}",
+        "{{#with cfg.server}}{{@root.sys.x}}{{../x}}{{@root.x}}{{/with}}",
+    ] {
+        assert_eq!(in_cfg(text), [""; 0], "{text}");
+    }
+}
