@@ -14,7 +14,7 @@ use crate::support::package::{RECONFIGURE, TestDir, demo_package};
 use crate::support::wait_until;
 
 /// Writes manifests for a Pod and its ConfigMap `demo-config`.
-fn configure(dir: &TestDir, greeting: &str) {
+pub(super) fn configure(dir: &TestDir, greeting: &str) {
     dir.write(
         "demo.yaml",
         &format!(
@@ -25,20 +25,20 @@ fn configure(dir: &TestDir, greeting: &str) {
     );
 }
 
-fn local(dir: &TestDir) -> Builder {
+pub(super) fn local(dir: &TestDir) -> Builder {
     Kubesup::builder()
         .manifests(dir.path())
         .flag("--name", "demo")
 }
 
-fn json_of(kubesup: &Kubesup, path: &str) -> Value {
+pub(super) fn json_of(kubesup: &Kubesup, path: &str) -> Value {
     let (status, body) = kubesup.get(path);
     assert_eq!(status, 200, "{path}: {body}");
     serde_json::from_str(&body).expect("JSON")
 }
 
 /// Waits until the latest change satisfies the predicate, and returns that change.
-fn wait_latest_change(
+pub(super) fn wait_latest_change(
     kubesup: &Kubesup,
     description: &str,
     predicate: impl Fn(&Value) -> bool,

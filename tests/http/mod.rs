@@ -2,6 +2,7 @@
 
 mod auth;
 mod history;
+mod history_samples;
 mod host_network;
 mod openapi;
 mod page;

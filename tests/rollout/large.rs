@@ -14,15 +14,15 @@ use crate::support::kubesup::Outcome;
 use crate::support::{block_on, repository};
 
 const WAVES: &str = "kubesup.dev/rollout-waves";
-const REPORT_VERBS: &[&str] = &["get", "create", "patch"];
-const SUCCESS: &str = "successfully rolled out";
+pub const REPORT_VERBS: &[&str] = &["get", "create", "patch"];
+pub const SUCCESS: &str = "successfully rolled out";
 
 /// The UID of a Pod that runs kubesup 0.1.0.
 const OLD_UID: &str = "0dd0dd00-0000-4000-8000-000000000000";
 
 impl Group {
     /// Returns a group without Pods that is large above two Pods. Its Role has these verbs on the reports.
-    fn with_low_limit(report_verbs: &'static [&'static str]) -> Group {
+    pub fn with_low_limit(report_verbs: &'static [&'static str]) -> Group {
         let mut group = Group::without_role();
         (group.report_verbs, group.has_ready_conditions) = (report_verbs, true);
         group.grant(ALL_VERBS);
@@ -40,7 +40,7 @@ impl Group {
     }
 
     /// Scales the Deployment, and creates the missing Pods.
-    fn scale_up(&mut self, members: u8) {
+    pub fn scale_up(&mut self, members: u8) {
         self.deploy(members.into());
         for number in 0..members {
             if !self.pods.contains_key(&number) {
@@ -51,13 +51,13 @@ impl Group {
     }
 
     /// Returns the waves annotation, or `null` in a small group.
-    fn waves(&self) -> Value {
+    pub fn waves(&self) -> Value {
         let mut annotations = self.object().metadata.annotations.unwrap_or_default();
         let text = annotations.remove(WAVES);
         text.map_or(Value::Null, |it| serde_json::from_str(&it).expect("JSON"))
     }
 
-    fn shards(&self) -> Vec<ConfigMap> {
+    pub fn shards(&self) -> Vec<ConfigMap> {
         let all = block_on(
             self.namespace
                 .api::<ConfigMap>()
@@ -69,7 +69,7 @@ impl Group {
     }
 
     /// Waits until the shards have the keys of this many members.
-    fn expect_reports(&mut self, expected: usize) {
+    pub fn expect_reports(&mut self, expected: usize) {
         let count = |group: &Group| {
             let entries = group.shards().into_iter().filter_map(|it| it.data);
             entries.flatten().filter(|(key, _)| key.len() == 16).count()
@@ -78,13 +78,13 @@ impl Group {
     }
 
     /// Waits until the planner has resigned.
-    fn expect_idle(&mut self) {
+    pub fn expect_idle(&mut self) {
         self.until("the group is idle", Group::waves, |it| {
             it["planner"] == "vacant"
         });
     }
 
-    fn expect_running(&mut self, greeting: &str) {
+    pub fn expect_running(&mut self, greeting: &str) {
         self.until(greeting, Group::running, |all| {
             all.iter().all(|it| it == greeting)
         });
@@ -101,7 +101,7 @@ impl Group {
         self.expect_timeout(user, seconds * 2, text)
     }
 
-    fn status_json(&self) -> Value {
+    pub fn status_json(&self) -> Value {
         serde_json::from_str(&self.command(&["status", "-o", "json"]).stdout).expect("JSON")
     }
 }

@@ -7,6 +7,7 @@ mod group;
 mod ignored_check;
 mod invalid_state;
 mod large;
+mod large_upgrade;
 mod output;
 mod progress;
 mod success;

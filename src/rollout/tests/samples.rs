@@ -1,12 +1,19 @@
-//! Tests that every field and variant of version 0.1.0 keeps its meaning. See `tests/samples/README.md`.
+//! Tests that every field and variant of the stored formats keeps its meaning. See `tests/samples/README.md`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::{SETTINGS, config_maps};
 use crate::id::Digest;
+use crate::large::{Access, Era, Example, Overview, Permit, PlannerRole, Report, Wave};
 use crate::*;
 
 const SAMPLES: &str = include_str!("../../../tests/samples/0.1.0/variants.jsonl");
+
+/// Each line has the annotations of a large group's state object, and the data of a shard.
+const LARGE_SAMPLES: &str = include_str!("../../../tests/samples/fe092827/variants.jsonl");
 
 /// Returns the variant for a line of the samples.
 fn pick<T: Clone>(line: usize, variants: &[T]) -> T {
@@ -133,4 +140,109 @@ fn fields_of_later_version_are_ignored() {
         RolloutState::parse(Some(&document.to_string())),
         Ok(expected)
     );
+}
+
+fn member() -> PodId {
+    PodId::long("01234567-89ab-cdef-0123-456789abcdef")
+}
+
+fn permit(line: usize) -> Permit {
+    use Access::{Alone, Reload, Repair, Restart};
+    Permit {
+        access: pick(line, &[Repair, Reload, Alone, Restart]),
+        edit: (line > 0).then(|| config_maps("web", "new").id()),
+    }
+}
+
+fn report(line: usize) -> Report {
+    use CheckResult::{Failed, Passed, Pending};
+    let row = Row {
+        drain: (line == 1).then_some(Duration::from_secs(60)),
+        check: pick(line, &[Passed, Pending, Failed]),
+        disputes_failure: line == 2,
+        ..row(line)
+    };
+    Report {
+        era: Era::new(member(), "1"),
+        round: 4,
+        row,
+        wants: vec![permit(line)],
+        is_verified: line == 1,
+        has_untested_secrets: line == 2,
+        needs_peers: line == 3,
+        rejection: (line == 3).then(|| Rejection {
+            reason: "the check failed".into(),
+            is_final: true,
+        }),
+        warnings: vec!["a warning".into()],
+        secret_names: vec!["tls".into()],
+    }
+}
+
+fn large_state(line: usize) -> RolloutState {
+    use RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
+    let mut group = state(line, Stage::Canary).group.unwrap();
+    group.released_revision = Some(group.target);
+    group.canary.as_mut().unwrap().pod = member();
+    group.rejection.as_mut().unwrap().0 = member();
+    group.rows = [(member().short(), report(line).row)].into();
+    let held = PlannerRole::Held {
+        pod: member(),
+        lease: Duration::from_secs(20),
+        renewals: 6,
+    };
+    let updates = [
+        Update::Progressing,
+        Update::Paused,
+        Update::OnDelete,
+        Update::Partition,
+    ];
+    let workload = Workload {
+        reference: group.workload.clone().unwrap(),
+        template: TemplateId::of("template"),
+        replicas: 300,
+        min_ready: Duration::from_secs(7),
+        updated_replicas: None,
+        update: Some(pick(line, &updates)),
+    };
+    let waves = Waves {
+        era: Era::new(member(), "1"),
+        number: 2,
+        term: 3,
+        round: 4,
+        audit: 5,
+        planner: pick(line, &[PlannerRole::Vacant, PlannerRole::Wanted, held]),
+        wave: (line > 0).then(|| Wave {
+            first: member(),
+            last: PodId::long("fedcba98-7654-3210"),
+            size: 30,
+            permit: permit(line),
+        }),
+        overview: Overview {
+            workload,
+            examples: vec![Example::of(&row(line))],
+            is_harmed: line == 1,
+            is_forbidden: line == 2,
+            phase: pick(line, &[Progressing, Complete, Unconfirmed, Failed]),
+            progress: Progress {
+                desired: 300,
+                available: 299,
+                updated: 31,
+            },
+        },
+    };
+    RolloutState::with_waves(group, waves)
+}
+
+#[test]
+fn variants_of_large_group_in_samples_keep_their_meaning() {
+    assert_eq!(LARGE_SAMPLES.lines().count(), 4);
+    for (line, text) in LARGE_SAMPLES.lines().enumerate() {
+        let sample: BTreeMap<String, BTreeMap<_, _>> = serde_json::from_str(text).unwrap();
+        let state = RolloutState::from_annotations(&sample["annotations"]);
+        assert_eq!(state, Ok(large_state(line)), "line {}", line + 1);
+        let shard = Shard::parse(ShardId::of(member()), "1".into(), &sample["shard"]);
+        let stored = shard.entries()[&member()].report.as_deref();
+        assert_eq!(stored, Some(&report(line)), "line {}", line + 1);
+    }
 }

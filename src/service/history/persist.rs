@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{Change, ChangeState, History};
 
@@ -33,7 +34,12 @@ struct Stored<C> {
 }
 
 fn parse(line: &[u8]) -> Option<Change> {
-    let mut stored: Stored<Change> = serde_json::from_slice(line).ok()?;
+    let mut entry: Value = serde_json::from_slice(line).ok()?;
+    // Version 0.1.0 stored this output as one line.
+    if let Some(output @ Value::String(_)) = entry.pointer_mut("/result/check_output") {
+        *output = Value::Array(vec![output.take()]);
+    }
+    let mut stored: Stored<Change> = serde_json::from_value(entry).ok()?;
     for difference in &mut stored.change.changed {
         difference.is_user_edit = stored.is_user_edit;
     }

@@ -1,13 +1,11 @@
 //! Tests this version with the cache that each version has left after a failed edit.
 
-use std::fmt::Write as _;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::Secret;
-use ring::digest::{SHA256, digest};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{CONFIG, Container, kill, peers};
 use crate::support::namespace::minimal_rules;
@@ -70,31 +68,20 @@ fn record(directory: &Path) {
 fn adopt(sample: &Path, container: &Container, cache: &Path) {
     let read = |file| fs::read_to_string(sample.join(file)).expect("a sample");
     let state = read("state");
-    let lines: Vec<_> = state.split_inclusive('\n').collect();
-    let content: Value = serde_json::from_str(lines[1]).expect("JSON");
-    let field = |name| content["pod"]["metadata"][name].as_str().expect("a field");
-    let rename = |text: String| {
-        text.replace(field("uid"), &container.uid)
-            .replace(
-                &field("uid").replace('-', ""),
-                &container.uid.replace('-', ""),
-            )
-            .replace(field("namespace"), container.namespace.name())
-    };
+    let content = samples::cache_content(&state);
+    let (metadata, namespace) = (&content["pod"]["metadata"], container.namespace.name());
+    let rename = |text: &str| samples::replace_pod(text, metadata, namespace, &container.uid);
     // A Secret with another UID would count as a possible fix, and cause a retry.
     let cached = &content["cluster_state"]["inputs"]["objects"][0][1]["uid"];
     let secret = block_on(container.namespace.api::<Secret>().get("demo-secret"));
     let uid = secret.expect("a Secret").metadata.uid.expect("a UID");
-    let mut state = rename(lines[..2].concat()).replace(cached.as_str().expect("a UID"), &uid);
-    for byte in digest(&SHA256, state.as_bytes()).as_ref() {
-        write!(state, "{byte:02x}").expect("written");
-    }
+    let state = rename(&state).replace(cached.as_str().expect("a UID"), &uid);
     DirBuilder::new()
         .mode(0o700)
         .create(cache)
         .expect("a directory");
-    fs::write(cache.join("state"), state + "\n").expect("a file");
-    fs::write(cache.join("handover"), rename(read("handover"))).expect("a file");
+    fs::write(cache.join("state"), samples::with_checksum(&state)).expect("a file");
+    fs::write(cache.join("handover"), rename(&read("handover"))).expect("a file");
 }
 
 #[test]
