@@ -72,7 +72,8 @@
 //! still undoes a failed or reverted one.
 //!
 //! A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
-//! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision.
+//! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision. A
+//! restart or a Secret proceeds after it has waited for `rollout-timeout` without a usable state.
 //!
 //! # A member that is alone
 //!

@@ -184,8 +184,7 @@ impl Member {
             }
             self.track_conditions(now);
         }
-        let may_time_out = !self.is_large() || is_due(self.outage_ends_wait_at(), now);
-        if may_time_out && self.disruption.time_out(&self.facts(), now) {
+        if self.disruption.time_out(&self.facts(), now) {
             events.push(Event::SlotTimeout);
         }
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();

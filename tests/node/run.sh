@@ -111,6 +111,9 @@ run_on_node "$here/agent.sh"
 echo "# large groups on three nodes"
 run_on_node "$here/large-groups.sh"
 
+echo "# a harmful Secret and an outage of the API server"
+run_on_node "$here/held-secret.sh"
+
 echo "# the etcd example"
 run_on_node "$here/etcd.sh"
 

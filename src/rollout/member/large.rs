@@ -18,8 +18,6 @@ use std::time::Duration;
 use self::requests::Pacer;
 use self::role::Concern;
 use super::Member;
-use super::slot::facts::StateAccess;
-use super::timer::track;
 use crate::client::{StateWrite, Watch};
 use crate::large::{Planner, PlannerRole, Reporter};
 use crate::{
@@ -47,8 +45,6 @@ pub struct Large {
     concerns: Vec<(Concern, u64)>,
     /// When the member last held a slot for a change to its Secrets.
     loaded_secrets_at: Option<Duration>,
-    /// Since when the large group has been unable to provide a slot.
-    unusable_since: Option<Duration>,
 }
 
 /// One term as the planner.
@@ -90,7 +86,6 @@ impl Large {
             awaits_planner_response: false,
             concerns: Vec::new(),
             loaded_secrets_at: None,
-            unusable_since: None,
         }
     }
 
@@ -198,23 +193,6 @@ impl Member {
         }
         self.follow_workload();
         self.follow_role(now);
-        let is_unusable = self.is_large() && self.facts().access != StateAccess::Usable;
-        track(&mut self.large.unusable_since, is_unusable, now);
-    }
-
-    /// Returns the earliest time at which a restart or a Secret may proceed, because a large group cannot provide a slot.
-    ///
-    /// Thousands of members can have been waiting for a wave for a long time, and a short outage must not release them.
-    pub(super) fn outage_ends_wait_at(&self) -> Option<Duration> {
-        let settings = self.config.settings;
-        let delay = settings
-            .stability_window
-            .saturating_mul(self.rank_without_peers());
-        Some(
-            (self.large.unusable_since?)
-                .saturating_add(settings.timeout)
-                .saturating_add(delay),
-        )
     }
 
     fn view(&self) -> Option<Group> {

@@ -161,6 +161,8 @@ pub struct Disruption {
     restart_since: Option<Duration>,
     /// Since when a change to the Secrets has been waiting or loading.
     secrets_since: Option<Duration>,
+    /// Since when the state has been unable to provide a slot.
+    unusable_since: Option<Duration>,
     /// Whether those two needs have [`Exemption::Overdue`].
     is_overdue: bool,
 }
@@ -455,6 +457,8 @@ impl Disruption {
         let has_secrets = facts.secrets != SecretProgress::Settled;
         track(&mut self.restart_since, facts.wants_restart, now);
         track(&mut self.secrets_since, has_secrets, now);
+        let is_unusable = facts.access != StateAccess::Usable;
+        track(&mut self.unusable_since, is_unusable, now);
         self.is_overdue &= facts.wants_restart || has_secrets;
         self.held = facts.slot.map(|_| HeldSlot {
             purpose: self.next_purpose(facts),
@@ -510,6 +514,8 @@ impl Disruption {
     }
 
     /// Returns when a restart or a Secret proceeds, because the state cannot provide a slot.
+    ///
+    /// Only the time without a usable state counts. Before that, the group may have held the need back on purpose.
     /// Members time out one window after another, because they usually start waiting together.
     fn overdue_at(&self, facts: &Facts) -> Option<Duration> {
         let StateAccess::Unusable { rank } = facts.access else {
@@ -523,7 +529,9 @@ impl Disruption {
             return None;
         }
         let delay = facts.settings.stability_window.saturating_mul(rank);
-        self.wait_ends_at(facts)?.checked_add(delay)
+        let unusable_for_timeout_at = self.unusable_since?.checked_add(facts.settings.timeout)?;
+        let timeout_at = self.wait_ends_at(facts)?.max(unusable_for_timeout_at);
+        timeout_at.checked_add(delay)
     }
 
     /// Returns the times at which a decision in this file can change without an input.

@@ -486,6 +486,18 @@ impl Fixture {
         self
     }
 
+    /// The member cannot reach the API server.
+    pub fn disconnects(self) -> Self {
+        self.input(Input::Observed(RolloutWatchUpdate::Disconnected))
+    }
+
+    /// The member cannot reach the API server for this long.
+    pub fn outage(self, duration: Duration) -> Self {
+        let this = self.disconnects().wait(duration);
+        let update = this.watch_update();
+        this.input(update)
+    }
+
     pub fn writes_are_forbidden(mut self) -> Self {
         self.rejects_writes = true;
         self

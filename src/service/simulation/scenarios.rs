@@ -1,5 +1,6 @@
 //! Runs fixed schedules.
 
+mod api_outages;
 mod binds;
 mod charts;
 mod evidence;

@@ -55,3 +55,28 @@ fn wait_for_slot_times_out_without_state() {
         "a failing member": down().state_is_deleted().wants_restart() => Immediately;
     }
 }
+
+/// Only the time without a usable state counts, however long the member has waited before.
+#[test]
+fn short_outage_releases_nothing() {
+    let proceeds = |it: &Fixture| it.member().may_restart() || it.member().admits_secrets();
+    let secret = || {
+        let pod = working().unready(THIRD);
+        let stopped = pod.group(|it| it.secret_floor = Some(3));
+        stopped.new_secret().wait(EXPIRY)
+    };
+    let restart = || {
+        let first = working().holds(PEER, Slot::Restart);
+        let waiting = first.wants_restart().wait(secs(200));
+        let second = waiting.holds(THIRD, Slot::Restart).frees(PEER);
+        second.wait(secs(200))
+    };
+    table! { |pod| pod.time_until(proceeds);
+        "no outage": secret() => Never;
+        "a harmful Secret": secret().outage(secs(5)) => Never;
+        "a restart that waits for a slot": restart().outage(secs(5)) => After(EXPIRY);
+        "two outages": secret().outage(secs(299)).outage(secs(299)) => Never;
+        "the outage continues": secret().disconnects() => After(TIMEOUT);
+        "the need arises in the outage": working().disconnects().wait(EXPIRY).new_secret() => After(TIMEOUT);
+    }
+}

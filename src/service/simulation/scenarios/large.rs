@@ -341,17 +341,6 @@ fn bad_secret_stops_within_budget_and_fix_completes() {
 }
 
 #[test]
-fn short_outage_does_not_release_waiting_secret() {
-    let mut world = large(DOZEN);
-    world.change(Change::BadSecret);
-    world.run(600);
-    let working = world.working().count();
-    world.change(Change::Access(Access::Unreachable, 10));
-    world.run(120);
-    assert_eq!(world.working().count(), working);
-}
-
-#[test]
 fn promote_skips_trial() {
     let mut world = large(Setup {
         window: secs(30),
