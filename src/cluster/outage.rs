@@ -15,15 +15,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_rollout::RECONNECT_DELAY_FACTOR;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::backoff::Backoff;
-
-/// The longest delay, as a multiple of the time for which the server has been unavailable.
-///
-/// An outage of 5 s ends for every Pod within 10 s, and an outage of 20 s reaches the maximum delay.
-const DELAY_FACTOR: f64 = 1.5;
 
 /// The longest `Retry-After` that kubesup honors, so that a proxy cannot suspend the watches for hours.
 ///
@@ -69,7 +65,7 @@ struct Outage {
 impl Schedule {
     /// Returns the delay if the server has been unavailable for `duration`. Half of the delay is jitter.
     fn delay(&self, duration: Duration, retry_after: Duration, random: f64) -> Duration {
-        let longest = duration.mul_f64(DELAY_FACTOR);
+        let longest = duration.mul_f64(RECONNECT_DELAY_FACTOR);
         let half = longest.clamp(*self.bounds.start(), *self.bounds.end()) / 2;
         half.max(retry_after) + half.mul_f64(random)
     }

@@ -3,6 +3,8 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use kubesup_rollout::MAX_RECONNECT_DELAY;
+
 /// Timeout for the response headers of an API server request, including the time to connect.
 ///
 /// Half of the API server's `--request-timeout` (60 s), and equal to the time to detect a dead peer.
@@ -30,7 +32,7 @@ const WATCH_BACKOFF: RangeInclusive<Duration> = Duration::from_secs(1)..=Duratio
 /// The initial and maximum delay between two attempts while the API server is unavailable, including jitter.
 ///
 /// At the maximum, 1,000 Pods make about 45 attempts per second. client-go's watches wait 30 s to 60 s.
-const OUTAGE_BACKOFF: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(30);
+const OUTAGE_BACKOFF: RangeInclusive<Duration> = Duration::from_secs(1)..=MAX_RECONNECT_DELAY;
 
 /// The initial and maximum delay before kubesup repeats a failed write of the role label, before
 /// jitter.

@@ -58,7 +58,8 @@
 //!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, the
 //!    revision must have enough [`Evidence`]. Until then, the rollout is
 //!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do
-//!    not. The window does not run during a rolling update or after an undo. If the group elects a leader, the
+//!    not. The window does not run during a rolling update or after an undo. After an outage of the API server,
+//!    it starts again when every member has had time to reconnect. If the group elects a leader, the
 //!    revision is neither stable nor unconfirmed until a leader has passed a window with it. Until then, it does not
 //!    become the own copy of a new Pod that has the stable revision's template either.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
@@ -142,7 +143,7 @@ pub use evidence::{Evidence, TestResults};
 pub use id::{ConfigMapRevisionId, PodId, SecretsId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use large::{Progress, SHARDS, Shard, ShardId, ShardPatch, SizeLimit, Survey, Waves};
-pub use member::Member;
+pub use member::{MAX_RECONNECT_DELAY, Member, RECONNECT_DELAY_FACTOR};
 pub use message::{
     AttemptProgress, AttemptSpec, Cause, Edits, Event, Grant, Handover, Input, Local, MemberConfig,
     MemberHealth, Output, Promotion, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,

@@ -10,6 +10,7 @@
 //! | `slot` | When the member takes, keeps and frees its slot, and when it needs none. |
 //! | `secrets` | Whether a Secret must wait for a rolling update, or has harmed the group. |
 //! | `stable` | When the target becomes stable. |
+//! | `reconnection` | When the other members can report again after an outage of the API server. |
 //! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
@@ -20,6 +21,7 @@ mod copies;
 mod fail;
 mod large;
 mod plan;
+mod reconnection;
 mod report;
 mod requests;
 mod retry;
@@ -35,6 +37,8 @@ use std::time::Duration;
 use self::choose::Decision;
 use self::copies::Copies;
 use self::large::Large;
+use self::reconnection::Reconnection;
+pub use self::reconnection::{MAX_RECONNECT_DELAY, RECONNECT_DELAY_FACTOR};
 use self::retry::Retries;
 use self::secrets::Replacement;
 use self::slot::{Disruption, Need};
@@ -74,6 +78,7 @@ pub struct Member {
     /// This Pod's template if the state names it, or else the workload's template when this Pod first read it.
     template: Option<TemplateId>,
     client: Client,
+    reconnection: Reconnection,
     history: ContainerHistory,
     /// Whether a previous container of this Pod has joined the group.
     has_restarted: bool,
@@ -138,6 +143,7 @@ impl Member {
             owner: None,
             template: None,
             client: Client::default(),
+            reconnection: Reconnection::default(),
             history: ContainerHistory::New,
             has_restarted: false,
             has_read_row: false,
@@ -388,7 +394,7 @@ impl Member {
             Input::Observed(update) => {
                 self.client.observe(update);
                 if self.client.has_state() && !self.is_large() {
-                    self.inherit_row();
+                    self.inherit_row(now);
                 }
             }
             Input::Response(response) if self.awaits_large_response() => {
@@ -402,7 +408,7 @@ impl Member {
     }
 
     /// Continues after the previous container, if that has left a row. After the first call, the row is this container's.
-    fn inherit_row(&mut self) {
+    fn inherit_row(&mut self, now: Duration) {
         if std::mem::replace(&mut self.has_read_row, true) {
             return;
         }
@@ -412,6 +418,8 @@ impl Member {
         // The previous container may have started before a template change.
         self.template = row.template.or(self.template);
         self.has_restarted = true;
+        // The container may have restarted during an outage, which the member then has not observed.
+        self.reconnection.assume_outage(now);
         self.has_failed_promotion = row.role == Some(Role::FailedLeader)
             && (Some(row.revision), row.secrets) == (self.latest(), self.local.secrets_id);
         self.interrupted = row.exit_fails.then_some((row.revision, Cause::Exit));
@@ -428,6 +436,9 @@ impl Member {
         }
 
         track(&mut self.since.live, is_live, now);
+        // A watch takes longer than a request to notice a server that does not respond.
+        let is_connected = is_live && self.large.survey_error().is_none();
+        self.reconnection.track(is_connected, now);
         self.track_drain(now);
         self.track_attempt(now);
         let history = if self.has_passed_window(now) {

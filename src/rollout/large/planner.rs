@@ -76,6 +76,8 @@ pub struct Host<'a> {
     pub edited_at: Duration,
     /// When the member observed the last renewal of its lease.
     pub renewed_at: Duration,
+    /// When every member has had time to reconnect after the last outage of the API server. `None` during an outage.
+    pub reconnected_at: Option<Duration>,
     /// Whether the member would claim the role again if it resigned.
     pub has_work: bool,
     /// The revisions whose content the member has.

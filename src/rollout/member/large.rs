@@ -339,9 +339,9 @@ impl Member {
     }
 
     /// Takes over the row that the previous container has left in a large group.
-    fn inherit_report(&mut self) {
+    fn inherit_report(&mut self, now: Duration) {
         self.large.view = self.view();
-        self.inherit_row();
+        self.inherit_row(now);
         // A member does not write only to report that its revision has become stable.
         if let Some((revision, Cause::Exit)) = self.interrupted
             && self.has_copy_of(revision)

@@ -32,9 +32,10 @@ impl Member {
         (is_open && has_spread).then_some(group.target)
     }
 
-    /// Returns when every available member has had the target for a stability window.
+    /// Returns when every available member has had the target for a stability window, and was able to report a failure.
     pub(super) fn last_window_ends_at(&self) -> Option<Duration> {
         let (_, since) = self.since.spread?;
+        let since = since.max(self.reconnection.ends_at()?);
         since.checked_add(self.config.settings.stability_window)
     }
 

@@ -213,7 +213,7 @@ fn adopt_common_revision(group: &mut Group, census: &Census) {
     }
 }
 
-/// Ends the rollout one stability window after every available member has the target.
+/// Ends the rollout one stability window after every available member has the target, and can report a failure.
 fn complete(
     group: &mut Group,
     situation: &Situation<'_>,
@@ -248,15 +248,19 @@ fn complete(
         since: now,
     });
     let windows = group.rows.values().map(|row| row.settings.stability_window);
-    let mut duration = windows.max().unwrap_or(host.settings.stability_window);
+    let duration = windows.max().unwrap_or(host.settings.stability_window);
+    let Some(reconnected_at) = host.reconnected_at else {
+        return;
+    };
+    let mut since = window.since;
     // An unavailable member may yet report that the target has killed its container. The limit applies to all of them
     // together, because some node is always down.
     if (group.rows.iter())
         .any(|(id, row)| row.revision == target && row.exit_fails && !is_available(*id))
     {
-        duration = duration.saturating_add(host.settings.timeout);
+        since = since.saturating_add(host.settings.timeout);
     }
-    if now < window.since.saturating_add(duration)
+    if now < since.max(reconnected_at).saturating_add(duration)
         || census.any(Entry::is_awaited)
         || working_rows(group, census, target).next().is_none()
         || (is_edit && group.lacks_leader(target, is_available))

@@ -344,6 +344,7 @@ impl Fleet {
             is_forbidden: false,
             edited_at: Duration::ZERO,
             renewed_at: self.renewed_at,
+            reconnected_at: Some(Duration::ZERO),
             has_work: false,
             copies: vec![&latest],
         };

@@ -63,7 +63,7 @@ impl Member {
         let was_read = self.large.reporter.shard_size().is_some();
         self.large.reporter.receive(&response);
         if !was_read && self.large.reporter.shard_size().is_some() && self.is_large() {
-            self.inherit_report();
+            self.inherit_report(now);
         }
         let pacer = &mut self.large.pacer;
         match (pacer.step.take(), response) {

@@ -99,6 +99,7 @@ impl Member {
             is_forbidden: self.is_report_forbidden(),
             edited_at: self.since.latest,
             renewed_at: self.large.role.map_or(now, |(_, since)| since),
+            reconnected_at: self.reconnection.ends_at(),
             has_work: self.has_work(now),
             copies: attempted.into_iter().chain(self.own_copy()).collect(),
         }

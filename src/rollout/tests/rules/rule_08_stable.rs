@@ -97,6 +97,24 @@ fn update_and_undo_stop_last_window() {
     }
 }
 
+/// After an outage of the API server, the window starts again when every member has had time to reconnect.
+#[test]
+fn last_window_outlasts_reconnection() {
+    let late = || spread().wait(secs(25));
+    let started = || new_pod().proven(B).start().works();
+    table! { becomes_stable;
+        "a short outage": late().outage(secs(2)) => After(secs(3) + WINDOW);
+        "a long outage": late().outage(secs(600)) => After(secs(30) + WINDOW);
+        "a short outage follows a long one": late().outage(secs(600)).outage(secs(2)) => After(secs(28) + WINDOW);
+        "the outage was long before": follower().works().verified().outage(secs(20)).wait(secs(40)).peers_run(B) => After(WINDOW);
+        "a new Pod": started().verified().peers_run(B) => After(WINDOW);
+        "a restarted container may have missed an outage": started().start().works().verified().peers_run(B) => After(secs(30) + WINDOW);
+    }
+    table! { |pod| pod.time_until(|it| it.stored().stage == Stage::Unconfirmed);
+        "the target lacks evidence": untested().wait(secs(25)).outage(secs(10)) => After(secs(15) + WINDOW);
+    }
+}
+
 /// If the group elects a leader, the revision is neither stable nor unconfirmed until a leader has passed a window
 /// with it.
 #[test]

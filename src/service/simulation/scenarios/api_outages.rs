@@ -1,9 +1,9 @@
 //! Interrupts the API server in small and in large groups.
 
-use kubesup_rollout::RolloutPhase::Complete;
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing};
 
 use crate::secs;
-use crate::world::Edit::Old;
+use crate::world::Edit::{self, New, Old};
 use crate::world::{Access, Change, Reload, SETUP, Setup, World};
 
 /// A group with the window of a project.
@@ -62,4 +62,55 @@ fn outage_does_not_release_restart() {
     assert_eq!(world.log.restarts.len(), 3);
     world.assert_settles(Complete, Old);
     assert_eq!(world.log.restarts.len(), 4);
+}
+
+/// Returns a group that has just begun its last window.
+fn in_last_window(setup: Setup) -> World {
+    let mut world = World::new(setup);
+    world.change(Change::Edit(New));
+    world.within(90, |it| it.all_run(New));
+    world.run(4);
+    assert_eq!(world.gate(), Progressing);
+    world
+}
+
+/// Lets a Pod fail during an outage, and reconnect as late as its backoff allows.
+fn assert_late_member_fails_edit(setup: Setup) {
+    for (outage, delay) in [(15, 22), (45, 30)] {
+        for fault in [Change::Exit, Change::Crash] {
+            let mut world = in_last_window(setup);
+            let pod = usize::from(world.planner() == Some(0));
+            world.change(Change::Access(Access::Unreachable, outage));
+            world.change(Change::Disconnect(pod));
+            world.run(1);
+            world.change(fault(pod));
+            world.run(outage - 1 + delay);
+            assert_eq!(Edit::of(world.group().stable), Old);
+            assert_eq!(world.gate(), Progressing);
+            world.change(Change::Reconnect(pod));
+            world.assert_settles(Failed, Old);
+        }
+    }
+}
+
+#[test]
+fn last_window_of_small_group_outlasts_reconnection() {
+    assert_late_member_fails_edit(SMALL);
+}
+
+#[test]
+fn last_window_of_large_group_outlasts_reconnection() {
+    assert_late_member_fails_edit(LARGE);
+}
+
+#[test]
+fn good_edit_completes_one_window_after_reconnection() {
+    for setup in [SMALL, LARGE] {
+        let mut world = in_last_window(setup);
+        world.change(Change::Access(Access::Unreachable, 20));
+        world.run(20 + 30 + 9);
+        assert_eq!(world.gate(), Progressing);
+        world.within(10, |it| it.gate() == Complete);
+        world.assert_settles(Complete, New);
+    }
 }

@@ -211,6 +211,7 @@ impl SimMember {
             is_forbidden: false,
             edited_at: Duration::ZERO,
             renewed_at: now,
+            reconnected_at: Some(Duration::ZERO),
             has_work: self.turn().is_some(),
             copies: Vec::new(),
         }
