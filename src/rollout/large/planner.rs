@@ -510,16 +510,15 @@ fn end_large_group(
     if host.is_foreign && group.rows.is_empty() && is_listed(census, host.id) {
         return Some(RolloutState::new(None));
     }
-    // A member that needs its peers cannot work in a large group. Neither can kubesup 0.1.0, which writes rows.
+    // A member that needs its peers cannot work in a large group.
     let needs_peers = |entry: &Entry| entry.report.as_ref().is_some_and(|it| it.needs_peers);
-    let has_rows = state.group.as_ref().is_some_and(|it| !it.rows.is_empty());
     let size = replicas.max(
         census
             .running()
             .filter(|it| is_listed(census, it.id))
             .count(),
     );
-    let must_shrink = has_rows || census.running().any(needs_peers);
+    let must_shrink = census.running().any(needs_peers);
     let is_small =
         state.limit.is_far_above(size) || (must_shrink && !state.limit.is_exceeded_by(replicas));
     if !is_small || situation.wave.is_some() || census.any(Entry::is_busy) {
