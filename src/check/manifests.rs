@@ -15,6 +15,8 @@ pub struct Manifests {
     autoscalers: BTreeMap<String, Vec<String>>,
     /// The name of the role and the index of each RBAC rule. Equal rules without resource names appear only once.
     rules: BTreeMap<RuleScope, Vec<(String, usize)>>,
+    /// The name of a binding to a role that is not kubesup's, by the name of each service account in it.
+    other_bindings: BTreeMap<String, String>,
 }
 
 /// The objects to which an RBAC rule can apply.
@@ -46,6 +48,7 @@ impl Manifests {
         }
         Manifests {
             rules: index_rules(&objects, namespace),
+            other_bindings: index_other_bindings(&objects),
             objects,
             autoscalers,
         }
@@ -80,6 +83,11 @@ impl Manifests {
         })
     }
 
+    /// Returns the name of a binding that gives the service account a role that is not kubesup's.
+    pub(crate) fn other_binding(&self, account: &str) -> Option<&String> {
+        self.other_bindings.get(account)
+    }
+
     /// Returns each object with its name.
     pub(crate) fn objects(&self) -> impl Iterator<Item = (&String, &Document)> {
         self.objects.iter()
@@ -100,6 +108,27 @@ impl Manifests {
             }
         }
     }
+}
+
+/// The roles that kubesup generates have `kubesup` in their names.
+fn index_other_bindings(objects: &BTreeMap<String, Document>) -> BTreeMap<String, String> {
+    let mut index = BTreeMap::new();
+    for (binding, object) in objects {
+        if object
+            .text("/roleRef/name")
+            .is_none_or(|role| role.contains("kubesup"))
+        {
+            continue;
+        }
+        let subjects = object.value.get("subjects").and_then(Value::as_array);
+        for subject in subjects.into_iter().flatten() {
+            let text = |field: &str| subject.get(field).and_then(Value::as_str);
+            if let (Some("ServiceAccount"), Some(account)) = (text("kind"), text("name")) {
+                index.insert(account.to_owned(), binding.clone());
+            }
+        }
+    }
+    index
 }
 
 fn index_rules(

@@ -1,10 +1,8 @@
 //! Checks which users can read the service account token.
 
 use k8s_openapi::api::core::v1::{Container, PodSpec, ServiceAccount, Volume};
-use kubesup_manifests::Document;
 use kubesup_settings::RolloutMode;
 use kubesup_settings::paths::PRIVATE_TOKEN;
-use serde_json::Value;
 
 use crate::finding::Finding;
 use crate::manifests::Manifests;
@@ -61,9 +59,7 @@ pub fn hidden_token(subject: &Subject, manifests: &Manifests) -> Option<Finding>
     let (spec, container) = (subject.pod.spec.as_ref()?, subject.manifest()?);
     mounted_mode(spec, container, PRIVATE_TOKEN)?;
     let account = subject.service_account();
-    let (binding, _) = manifests
-        .objects()
-        .find(|(_, object)| grants_other_role(object, &account))?;
+    let binding = manifests.other_binding(&account)?;
     let text = format!(
         "{binding} gives the service account {account} permissions that are not kubesup's, but the program cannot read \
          the token"
@@ -78,20 +74,6 @@ pub fn hidden_token(subject: &Subject, manifests: &Manifests) -> Option<Finding>
             .with_object(&subject.object)
             .with_key(subject.container_field("volumeMounts")),
     )
-}
-
-/// Returns whether the object binds the account to a role. The roles that kubesup generates have `kubesup` in their
-/// names, and do not count.
-fn grants_other_role(object: &Document, account: &str) -> bool {
-    let is_account = |subject: &Value| {
-        let has = |field: &str, value: &str| subject.get(field).is_some_and(|it| it == value);
-        has("kind", "ServiceAccount") && has("name", account)
-    };
-    let subjects = object.value.get("subjects").and_then(Value::as_array);
-    object
-        .text("/roleRef/name")
-        .is_some_and(|role| !role.contains("kubesup"))
-        && subjects.into_iter().flatten().any(is_account)
 }
 
 fn exposed() -> Finding {
