@@ -28,8 +28,8 @@ root: /kubesup
 # restarts, such as an emptyDir volume. Local mode has no cache. Not available as an annotation.
 # cache: /kubesup/cache
 
-# Allow caching Secrets on disk. If false, Secrets are cached only if the cache directory is on a tmpfs. An emptyDir
-# volume with medium: Memory is a tmpfs. Not available as an annotation.
+# Allow writing Secrets to a disk. If false, the root and cache directories of a Pod must be on a tmpfs to contain a
+# Secret. An emptyDir volume with medium: Memory is a tmpfs. Not available as an annotation.
 cache-secrets: false
 
 # Port or address for the HTTP API, such as 9631 or 127.0.0.1:9631, or "none" to disable. [::]:9631, :9631 and 9631
@@ -302,6 +302,7 @@ rollout-max-unavailable: 25%
 # begins when the previous program has exited.
 rollout-timeout: 5m
 
-# Treat undefined values in templates as errors. By default, an undefined value renders as an empty string, as in
-# Habitat.
+# Treat undefined values in templates as errors. Without this setting, kubesup rejects only an edit that introduces an
+# undefined cfg value. Any other undefined value renders as an empty string, as does every one in a Habitat package or
+# plan.
 strict: false

@@ -27,6 +27,7 @@ use kubesup_settings::paths::DISK;
 use kubesup_state::ServiceFile;
 use tracing::{debug, error, info, warn};
 
+pub(super) use self::secrets::CapturedOutput;
 use crate::Host;
 
 /// The state of the files that kubesup has written.
@@ -62,8 +63,8 @@ pub(super) struct Disk {
     accepted: Option<Write>,
     /// Whether the program's files are those of a revision that is being checked.
     is_staged_in_place: bool,
-    /// Whether captured output must not be saved. A process can remember a Secret, so this never becomes `false` again.
-    withholds_output: bool,
+    /// A process can remember a Secret, so withheld output is never saved again.
+    output: CapturedOutput,
 }
 
 /// The paths and the user for spawning processes.
@@ -75,8 +76,8 @@ pub(super) struct SpawnContext {
     pub(super) run: Option<PathBuf>,
     /// The user for hooks and the main process. `None` means kubesup's user.
     pub(super) user: Option<Ids>,
-    /// Whether hook logs and the history must not be saved, because they could put a Secret on a disk.
-    pub(super) withholds_output: bool,
+    /// Whether hook logs and the history may be saved.
+    pub(super) output: CapturedOutput,
 }
 
 /// Service files by name.
@@ -98,7 +99,7 @@ impl Disk {
             svc: self.files.as_ref()?.path(""),
             run: self.run.clone(),
             user: self.user.clone(),
-            withholds_output: self.withholds_output,
+            output: self.output,
         })
     }
 

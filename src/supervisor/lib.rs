@@ -228,7 +228,7 @@ impl Supervisor {
             if self
                 .writer
                 .spawn_context()
-                .is_some_and(|it| it.withholds_output)
+                .is_some_and(|it| it.output == disk::CapturedOutput::Withheld)
             {
                 self.history_writer.stop();
             }

@@ -95,10 +95,19 @@ serving() { # PASSWORD
     if [ "$(get "$address:8080/" 2>/dev/null)" = "$1" ]; then echo "$address"; fi
   done
 }
+# Prints a Pod's readiness with the reasons, which only its loopback address gets.
+report() { # ADDRESS
+  local network
+  for network in /run/netns/*; do
+    if [[ $(nsenter --net="$network" ip -o address) == *" $1/"* ]]; then
+      nsenter --net="$network" curl -sS --noproxy '*' --max-time 5 'http://127.0.0.1:9631/readyz?verbose'
+    fi
+  done
+}
 # Returns whether both Pods that hold the Secret back have this line in /readyz.
 holders_report() { # TEXT
   local address
-  for address in "${holders[@]}"; do [[ $(get "$address:9631/readyz?verbose") == *"$1"* ]] || return 1; done
+  for address in "${holders[@]}"; do [[ $(report "$address") == *"$1"* ]] || return 1; done
 }
 # Records one line for each request: the kind of the Pod, and the response or "failed".
 client() {
@@ -133,15 +142,11 @@ client &
 client_pid=$!
 pass_time "the Secret has waited for rollout-timeout" $overdue_at
 
-# The node has its own PID namespace, so this is the node's API server.
-server=$(pgrep -x kube-apiserver)
-mapfile -d '' -t server_command <"/proc/$server/cmdline"
-kill -KILL "$server"
+stop_api_server
 stopped_at=$SECONDS
 await "the Pods notice the outage" 10 'holders_report "[-]watches"'
 pass_time "the outage is over" $((stopped_at + outage - 1))
-"${server_command[@]}" >>"$NODE_WORK/logs/kube-apiserver.log" 2>&1 &
-await "the API server is ready again" 90 'k get --raw /readyz'
+start_api_server
 await "the watches recover" 60 'holders_report "[+]watches ok"'
 disconnected=$((SECONDS - stopped_at))
 [ $disconnected -lt $timeout ] || fail "the Pods were disconnected for $disconnected s, which is no short outage"

@@ -486,6 +486,7 @@ fn commands_print_output_of_pod_with_secret_volume_only_on_request() {
         }
         for (ci, is_shown) in [("", true), ("true", !is_secret)] {
             let status = format!("'{}' status", binary().display());
+            #[expect(clippy::disallowed_methods, reason = "script is a child of the test")]
             let terminal = std::process::Command::new("script")
                 .args(["--quiet", "--command", &status, "/dev/null"])
                 .envs([("KUBESUP_ROOT", root.as_str()), ("CI", ci)])

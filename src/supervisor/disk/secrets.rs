@@ -12,6 +12,15 @@ use super::Disk;
 use crate::Host;
 use crate::memory::is_in_memory;
 
+/// Whether kubesup saves the output of processes, in the hook logs and in the history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum CapturedOutput {
+    #[default]
+    Saved,
+    /// The output could put a Secret on a disk.
+    Withheld,
+}
+
 impl Disk {
     /// Fails if the revision would put a Secret on a disk. The service directory must exist.
     pub(super) fn guard_secrets(&mut self, write: &Write) -> Result<(), DiskError> {
@@ -30,10 +39,10 @@ impl Disk {
             || container.has_secret_variables()
             || container.mounts.has_secrets();
         if knows_secrets
-            && !self.withholds_output
+            && self.output == CapturedOutput::Saved
             && let Some(directory) = first_on_disk(&["", "logs"])
         {
-            self.withholds_output = true;
+            self.output = CapturedOutput::Withheld;
             info!(
                 directory = %directory.display(),
                 "saving no hook logs and no history, because they can quote a Secret and the directory is not in memory"

@@ -15,7 +15,7 @@ use kubesup_settings::{self as settings, HealthCheck, LogFormat, Output, Reconfi
 
 use super::Jobs;
 use super::log_filter::LogFilter;
-use crate::disk::SpawnContext;
+use crate::disk::{CapturedOutput, SpawnContext};
 
 /// The environment variable that lists the changed files for a reload hook, one path on each line.
 const CHANGED_FILES: &str = "KUBESUP_CHANGED_FILES";
@@ -164,7 +164,7 @@ pub(super) fn log_access(
     secret_paths: &SecretPaths,
     from_objects: &Environment,
 ) -> Option<LogAccess> {
-    if context.withholds_output {
+    if context.output == CapturedOutput::Withheld {
         None
     } else if secret_paths.is_empty() && !from_objects.has_secrets() {
         Some(LogAccess::All)

@@ -1,4 +1,4 @@
-//! Tests a project with the kustomize components for a NetworkPolicy and for monitoring.
+//! Tests a project with the kustomize components `network-policy` and `monitoring`.
 
 use serde_json::{Value, json};
 

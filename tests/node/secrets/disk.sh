@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # secrets.sh and daily.sh define the variables.
+# shellcheck shell=bash disable=SC2154,SC2034 # secrets.sh and its libraries define and use the variables.
 # Tests that the key of the certificate guide stays off the node's disk. Sourced by secrets.sh.
 
 # Prints each file of a Pod or a container that has the key and is not on a volume in memory. The directory of the test

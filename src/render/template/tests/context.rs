@@ -65,6 +65,7 @@ pub(super) fn context_with(binds: std::collections::BTreeMap<String, BoundGroup>
             labels: [("tier".to_owned(), "data".to_owned())].into(),
             annotations: [("note".to_owned(), "text".to_owned())].into(),
             container: Container {
+                mounts: kubesup_state::pod::mounts::Mounts::default(),
                 name: "main".to_owned(),
                 is_task: false,
                 ports: [("sql".to_owned(), 5432)].into(),
