@@ -32,7 +32,7 @@ spec:
         - name: kubesup
           # `make image` writes this image to target/image/kubesup.tar. Load it into your cluster, or push it to a
           # registry and update the name.
-          image: kubesup:0.1.0
+          image: kubesup:0.2.0
           args: [install, /kubesup]
           volumeMounts: [{name: kubesup-binary, mountPath: /kubesup}]
       containers:

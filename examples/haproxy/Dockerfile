@@ -1,5 +1,5 @@
 # Debian's HAProxy and this package, with kubesup as the entrypoint. Build the kubesup image first with `make image`.
-FROM kubesup:0.1.0 AS kubesup
+FROM kubesup:0.2.0 AS kubesup
 FROM debian:12-slim
 RUN apt-get update && apt-get install -y --no-install-recommends haproxy && rm -rf /var/lib/apt/lists/*
 COPY --from=kubesup /bin/kubesup /usr/local/bin/kubesup

@@ -26,7 +26,7 @@ gate: null
 
 # The kubesup image for components.initContainer and the gate. See docs/how-to/install.md.
 kubesup:
-  image: kubesup:0.1.0
+  image: kubesup:0.2.0
 
 # The live configuration: the data of the ConfigMap <release>-config.
 config: {}

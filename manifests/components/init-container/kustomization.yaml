@@ -33,7 +33,7 @@ patches:
             enableServiceLinks: false
             initContainers:
               - name: kubesup-install
-                image: kubesup:0.1.0
+                image: kubesup:0.2.0
                 args: [install, /kubesup]
                 securityContext:
                   allowPrivilegeEscalation: false
@@ -65,7 +65,7 @@ patches:
             enableServiceLinks: false
             initContainers:
               - name: kubesup-install
-                image: kubesup:0.1.0
+                image: kubesup:0.2.0
                 args: [install, /kubesup]
                 securityContext:
                   allowPrivilegeEscalation: false
@@ -97,7 +97,7 @@ patches:
             enableServiceLinks: false
             initContainers:
               - name: kubesup-install
-                image: kubesup:0.1.0
+                image: kubesup:0.2.0
                 args: [install, /kubesup]
                 securityContext:
                   allowPrivilegeEscalation: false

@@ -64,7 +64,7 @@ make_edits() {
 # Copies the chart, and adds the gate to its templates.
 create_own_chart() {
   cp -r examples/chart own-chart
-  expect 0 "helm template web ./own-chart -f kubesup.yaml | kubesup rbac --gate --image kubesup:0.1.0 -f - >objects.yaml"
+  expect 0 "helm template web ./own-chart -f kubesup.yaml | kubesup rbac --gate --image kubesup:0.2.0 -f - >objects.yaml"
   sed -n '/^apiVersion: batch/,$p' objects.yaml >own-chart/templates/gate.yaml
 }
 
