@@ -183,6 +183,9 @@ bench: build-optimized ## Measure one Pod and one rollout [PART=start] [COMPARE=
 	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/$(optimized)" KUBESUP_COMPARE="$(COMPARE)" $(bench) budgets -- $(PART)
 
+bench-inputs: build ## Measure check, render and init with large inputs [ONLY=check]
+	tests/benches/scaling.py $(binaries)/kubesup $(if $(ONLY),--only $(ONLY))
+
 fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [PART=canary]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
 	@$(require)

@@ -22,6 +22,7 @@ use kubesup_os::log;
 use kubesup_os::metrics::Metrics;
 use kubesup_os::process::{self, Processes, Signals};
 use kubesup_service::{DrainMode, ElectionMode, ServiceParams};
+use kubesup_settings::cache::Secrets;
 use kubesup_settings::{Settings, resolve};
 use kubesup_state::Store;
 use kubesup_supervisor::cache_dir::Cache;
@@ -154,6 +155,7 @@ async fn supervise(
     let service = kubesup_supervisor::run(
         channels,
         Dependencies {
+            secrets: secret_storage(&settings, &host, is_cluster),
             cache,
             pod_ip,
             params: ServiceParams {
@@ -198,6 +200,16 @@ fn prepare_host(arguments: &Arguments, settings: &Settings) -> Host {
     // The first write reports any error.
     let _ = kubesup_os::files::create_public_directory(&settings.root.join("svc"));
     Host::Container
+}
+
+/// Returns where the content of a Secret may be written. Only the Pod's spec shows which values come from Secrets, and a
+/// workstation has no volumes, so the restriction needs both a cluster and a container.
+fn secret_storage(settings: &Settings, host: &Host, is_cluster: bool) -> Secrets {
+    if is_cluster && *host == Host::Container {
+        settings.cache.secrets
+    } else {
+        Secrets::Anywhere
+    }
 }
 
 /// Returns a random value that identifies this kubesup process.

@@ -19,9 +19,9 @@ components:
   # Apply the "restricted" Pod Security Standard and a read-only root filesystem.
   restricted: true
 
-# Add a hook Job that fails the release if kubesup rolls its edit back. By default, an upgrade has the Job if
-# components.rollout and components.initContainer are enabled, and an unconfirmed edit only warns. `true` also waits for
-# an installation, and fails for an unconfirmed edit. Set `false` with Argo CD.
+# Add a hook Job that fails the release if kubesup rolls its edit back. By default, an upgrade has the Job if the
+# release has the canary and components.initContainer, and its updates need no manual step. An unconfirmed edit then
+# only warns. `true` also waits for an installation, and fails for an unconfirmed edit. Set `false` with Argo CD.
 gate: null
 
 # The kubesup image for components.initContainer and the gate. See docs/how-to/install.md.

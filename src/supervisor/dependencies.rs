@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use kubesup_os::process::{Processes, Signals};
 use kubesup_render::package::BasePackage;
 use kubesup_service::ServiceParams;
+use kubesup_settings::cache::Secrets;
 use kubesup_settings::{Link, OnConflict};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -50,6 +51,8 @@ pub struct Dependencies {
     pub input_paths: Vec<PathBuf>,
     /// Determines the links and the default file modes.
     pub host: Host,
+    /// The storage to which the content of a Secret may be written in the service directory.
+    pub secrets: Secrets,
     /// Stops the service like a stop signal if another component fails.
     pub shutdown: CancellationToken,
 }

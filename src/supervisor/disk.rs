@@ -23,6 +23,7 @@ use kubesup_render::renderer::RenderedConfig;
 use kubesup_service::{DiskError, Write, WriteError, WriteReport};
 use kubesup_settings::Hook;
 use kubesup_settings::Settings;
+use kubesup_settings::cache::Secrets;
 use kubesup_settings::paths::DISK;
 use kubesup_state::ServiceFile;
 use tracing::{debug, error, info, warn};
@@ -38,6 +39,8 @@ pub(super) struct Disk {
     /// The files and directories that kubesup reads in addition to those in the settings.
     pub(super) input_paths: Vec<PathBuf>,
     pub(super) host: Host,
+    /// The storage to which the content of a Secret may be written.
+    pub(super) secrets: Secrets,
     files: Option<ServiceFiles>,
     /// The user for hooks and the main process. `None` means kubesup's user.
     user: Option<Ids>,

@@ -150,6 +150,7 @@ impl Supervisor {
         }
         let mut disk = Disk::new(&dependencies.environment);
         disk.host = dependencies.host;
+        disk.secrets = dependencies.secrets;
         disk.input_paths = dependencies.input_paths;
         Supervisor {
             service,

@@ -188,7 +188,7 @@ const CONFIGURATION: &[Mistake] = &[
         code: None,
     },
     Mistake {
-        description: "A template uses an undefined value in strict mode.",
+        description: "An edit introduces an undefined value, or a template uses one in strict mode.",
         scenario: InPod(Setup {
             annotations: &[("templates", "demo"), ("strict", "true")],
             config_map: &[("more.conf", "{{cfg.greting}}\n")],

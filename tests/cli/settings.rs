@@ -24,7 +24,7 @@ fn invalid_settings_are_reported_together_with_status_64() {
     for message in [
         "settings.yaml, line 2: unknown key listen-htp; did you mean listen-http?",
         "settings.yaml, line 3, restart-budget: invalid restart budget \"five\": expected N/DURATION",
-        "environment variable KUBESUP_ON_EXIT: \"restrat\" is not one of restart, exit; did you mean restart?",
+        "environment variable KUBESUP_ON_EXIT: \"restrat\" is not one of restart, restart-until-healthy, exit; did you mean restart?",
         "flag --health-check-interval: \"often\" is not a valid duration",
     ] {
         assert!(log.contains(message), "{message:?} is not in\n{log}");

@@ -556,7 +556,7 @@ fn check_that_kills_container_fails_edit() {
     package.write(
         "hooks/check",
         "#!/bin/sh\n{{#if cfg.record}}\n\
-         for i in $(seq 40); do [ -e {{cfg.record}} ] || sleep 0.1; done; kill -KILL $PPID {{cfg.program}}\n{{/if}}\n",
+         for i in $(seq 40); do [ -e {{cfg.record}} ] || sleep 0.1; done; kill -KILL $PPID {{default '' cfg.program}}\n{{/if}}\n",
     );
     for is_running in [true, false] {
         let namespace =

@@ -65,6 +65,14 @@ fn upgrade_has_gate_by_default() {
     let strict = Some((json!("post-install,post-upgrade"), false));
     assert_eq!(gate(json!({"gate": true})), strict);
     assert_eq!(gate(json!({"gate": false})), None);
+    for workload in [
+        json!({"annotations": {"kubesup.dev/rollout": "parallel"}}),
+        json!({"spec": {"updateStrategy": {"type": "OnDelete"}}}),
+        json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": 1}}}}),
+        json!({"kind": "Deployment", "spec": {"paused": true}}),
+    ] {
+        assert_eq!(gate(json!({"workload": workload})), None, "{workload}");
+    }
     assert_eq!(gate(json!({"components": {"rollout": false}})), None);
     assert_eq!(gate(json!({"components": {"initContainer": false}})), None);
 }
@@ -108,11 +116,29 @@ fn secret_needs_root_in_memory() {
             "pod": {"volumes": [{"name": "own", "emptyDir": {}}]},
         }})
     };
-    let error = try_minimal_chart(&values("/kubesup", json!([]))).expect_err("a disk");
-    assert!(error.contains("mount it at /kubesup/disk"), "{error}");
+    let variable = |name: &str, value: &str| json!([{"name": name, "value": value}]);
+    for (path, env, root) in [
+        ("/kubesup", json!([]), "/kubesup"),
+        ("/kubesup/svc/shop", json!([]), "/kubesup"),
+        (
+            "/kubesup",
+            variable("KUBESUP_CACHE_SECRETS", "false"),
+            "/kubesup",
+        ),
+        ("/data", variable("KUBESUP_ROOT", "/hab"), "/hab"),
+    ] {
+        let error = try_minimal_chart(&values(path, env)).expect_err("a disk");
+        assert!(
+            error.contains(&format!("{root}/svc is on a disk")),
+            "{error}"
+        );
+    }
+    let container = json!({"envFrom": [{"secretRef": {"name": "s"}}]});
+    let printable = json!({"components": {"initContainer": false, "restricted": false}, "workload": {"container": container}});
+    assert_eq!(mount_paths(&printable), ["/kubesup", "/kubesup/disk"]);
     let moved = mount_paths(&values("/kubesup/disk", json!([])));
     assert_eq!(moved, ["/kubesup", "/kubesup/disk"]);
-    let accepted = json!([{"name": "KUBESUP_CACHE_SECRETS", "value": "true"}]);
+    let accepted = variable("KUBESUP_CACHE_SECRETS", "true");
     assert_eq!(mount_paths(&values("/kubesup", accepted)), ["/kubesup"]);
 }
 

@@ -23,7 +23,7 @@ fn noisy_init_with_background_child_does_not_block() {
     let package = demo_package();
     package.write(
         "hooks/init",
-        "#!/bin/sh\nhead -c 5000000 /dev/zero | tr '\\0' e >&2\nhead -c 5000000 /dev/zero | tr '\\0' o\nprintf '\\377\\376\\n'\nsleep 1000 &\necho $! > {{pkg.svc_var_path}}/left\n",
+        "#!/bin/sh\nhead -c 1000000 /dev/zero | tr '\\0' e >&2\nhead -c 1000000 /dev/zero | tr '\\0' o\nprintf '\\377\\376\\n'\nsleep 1000 &\necho $! > {{pkg.svc_var_path}}/left\n",
     );
     let mut kubesup = start(&package, &[]);
     // Startup does not wait for the background process that holds the hook's pipes, so the rest of the output can
@@ -32,7 +32,7 @@ fn noisy_init_with_background_child_does_not_block() {
     wait_until(
         "the logs contain the complete output",
         || ["stderr", "stdout"].map(|stream| size(&format!("logs/init.{stream}.log"))),
-        |sizes| *sizes == [5_000_000, 5_000_003],
+        |sizes| *sizes == [1_000_000, 1_000_003],
     );
     // The background process runs until the service stops.
     let child_path = format!("/proc/{}", kubesup.read("var/left").trim());

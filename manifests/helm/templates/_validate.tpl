@@ -24,30 +24,40 @@ watch
 {{- end -}}
 {{- end -}}
 
-{{/* Returns a non-empty string if kubesup writes the content of a Secret. Takes a dict with `annotations` and `container`. */}}
+{{/* Returns a non-empty string if kubesup writes the content of a Secret. Takes a dict with `annotations`, `container`
+     and `readsEnv`, which is whether a template reads the container's variables. */}}
 {{- define "kubesup.writesSecret" -}}
+{{- $secret := `(?i)(^|[\s,])secret/` -}}
 {{- range $annotation, $value := .annotations -}}
 {{- if and $value (hasSuffix "kubesup.dev/secrets" $annotation) }}yes{{ end -}}
-{{- if and (hasSuffix "kubesup.dev/files" $annotation) (regexMatch `(?i)(^|[\s,])secret/` (toString $value)) }}yes{{ end -}}
+{{- if and (hasSuffix "kubesup.dev/files" $annotation) (regexMatch $secret (toString $value)) }}yes{{ end -}}
+{{- if and $.readsEnv (hasSuffix "kubesup.dev/env" $annotation) (regexMatch $secret (toString $value)) }}yes{{ end -}}
 {{- end -}}
 {{- range .container.env -}}
-{{- if and (eq .name "KUBESUP_CFG") (.valueFrom).secretKeyRef }}yes{{ end -}}
+{{- if and (or $.readsEnv (eq .name "KUBESUP_CFG")) (.valueFrom).secretKeyRef }}yes{{ end -}}
 {{- end -}}
+{{- range .container.envFrom }}{{ if and $.readsEnv .secretRef }}yes{{ end }}{{ end -}}
 {{- end -}}
 
-{{/* Fails if kubesup would have to write a Secret to a volume on a disk. Takes the Pod template. */}}
+{{/* Fails if kubesup would have to write a Secret to a disk. Takes a dict with the Pod `template` and the `values`. */}}
 {{- define "kubesup.validateSecretStorage" -}}
-{{- $container := first .spec.containers -}}
-{{- $isRefused := include "kubesup.writesSecret" (dict "annotations" .metadata.annotations "container" $container) -}}
-{{- /* The chart cannot evaluate another root directory, or the decision to accept a disk. */ -}}
-{{- if and $isRefused (not (regexMatch "KUBESUP_(ROOT|CACHE_SECRETS)|--(root|cache-secrets)" (toJson $container))) -}}
-{{- $volumes := dict -}}
-{{- range .spec.volumes }}{{ $_ := set $volumes .name . }}{{ end -}}
+{{- $container := first .template.spec.containers -}}
+{{- $readsEnv := contains "kube.env" (toJson (pick .values "templates" "hooks")) -}}
+{{- $variables := dict "KUBESUP_ROOT" "/kubesup" "KUBESUP_CACHE_SECRETS" "false" -}}
+{{- range $container.env }}{{ $_ := set $variables .name (toString (default "" .value)) }}{{ end -}}
+{{- /* The chart cannot evaluate a flag, or a variable from another object. */ -}}
+{{- $isKnown := and $variables.KUBESUP_ROOT (not (regexMatch "--(root|cache-secrets)" (toJson (pick $container "command" "args")))) -}}
+{{- if and $isKnown (eq $variables.KUBESUP_CACHE_SECRETS "false") (include "kubesup.writesSecret" (dict "annotations" .template.metadata.annotations "container" $container "readsEnv" $readsEnv)) -}}
+{{- $root := clean $variables.KUBESUP_ROOT -}}
+{{- $innermost := dict "name" "" "mountPath" "" -}}
 {{- range $container.volumeMounts -}}
-{{- $volume := default dict (get $volumes .name) -}}
-{{- if and (regexMatch "^/kubesup(/svc(/[^/]+)?)?$" (clean .mountPath)) (ne (toString ($volume.emptyDir).medium) "Memory") -}}
-{{- fail (printf "workload.container.volumeMounts: kubesup writes the content of a Secret only to memory, but the volume %s at %s is on a disk: mount it at /kubesup/disk instead, or accept a disk with the variable KUBESUP_CACHE_SECRETS=true" .name .mountPath) -}}
+{{- $path := clean .mountPath -}}
+{{- if and (or (hasPrefix (print $path "/") (print $root "/svc/")) (eq (dir $path) (print $root "/svc"))) (gt (len $path) (len $innermost.mountPath)) }}{{ $innermost = . }}{{ end -}}
 {{- end -}}
+{{- $medium := "" -}}
+{{- range .template.spec.volumes }}{{ if eq .name $innermost.name }}{{ $medium = toString (.emptyDir).medium }}{{ end }}{{ end -}}
+{{- if ne $medium "Memory" -}}
+{{- fail (printf "workload.container.volumeMounts: kubesup writes the content of a Secret only to memory, but %s/svc is on a disk: mount an emptyDir with medium: Memory there, and any volume for the program's data at %s/disk, or accept a disk with the variable KUBESUP_CACHE_SECRETS=true" $root $root) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

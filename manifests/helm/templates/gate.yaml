@@ -1,4 +1,11 @@
-{{- $isDefault := and (kindIs "invalid" .Values.gate) .Values.components.rollout .Values.components.initContainer }}
+{{- /* By default, there is no gate if it would have no canary to wait for, or if an update needs a manual step. */}}
+{{- $spec := default dict .Values.workload.spec }}
+{{- $isManual := or $spec.paused (eq (toString ($spec.updateStrategy).type) "OnDelete") (($spec.updateStrategy).rollingUpdate).partition }}
+{{- $hasCanary := .Values.components.rollout }}
+{{- range $annotation, $value := .Values.workload.annotations }}
+{{- if and (hasSuffix "kubesup.dev/rollout" $annotation) (ne $value "canary") }}{{ $hasCanary = false }}{{ end }}
+{{- end }}
+{{- $isDefault := and (kindIs "invalid" .Values.gate) $hasCanary .Values.components.initContainer (not $isManual) }}
 {{- if or .Values.gate $isDefault }}
 {{- if not .Values.components.rollout }}{{ fail "gate: the Job waits for a canary rollout: set components.rollout to true" }}{{ end }}
 {{- $workload := printf "%s-%s" .Release.Name .Values.workload.name }}

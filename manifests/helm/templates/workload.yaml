@@ -49,8 +49,8 @@
 {{- if not (hasKey $pod "automountServiceAccountToken") }}{{ include "kubesup.validateHiddenToken" . }}{{ end }}
 {{- include "kubesup.patchPod" (dict "pod" $pod "patch" (fromYaml (include "kubesup.privateToken" .))) }}
 {{- end }}
-{{- /* kubesup needs a volume for its files if the root filesystem is read-only, or if they contain a Secret. */}}
-{{- $needsVolume := or .Values.components.restricted (include "kubesup.writesSecret" (dict "annotations" $w.annotations "container" $container)) }}
+{{- /* kubesup needs a volume for its files if the root filesystem is read-only, or if they can contain a Secret. */}}
+{{- $needsVolume := or .Values.components.restricted (include "kubesup.writesSecret" (dict "annotations" $w.annotations "container" $container "readsEnv" true)) }}
 {{- range $container.volumeMounts }}
 {{- if or (eq .name "kubesup") (eq (clean .mountPath) "/kubesup") }}{{ $needsVolume = false }}{{ end }}
 {{- end }}
@@ -78,7 +78,7 @@
 {{- /* A null value removes a field. */}}
 {{- range $key, $value := $spec }}{{ if kindIs "invalid" $value }}{{ $_ := unset $spec $key }}{{ end }}{{ end }}
 {{- include "kubesup.validateAnnotations" $spec.template }}
-{{- include "kubesup.validateSecretStorage" $spec.template }}
+{{- include "kubesup.validateSecretStorage" (dict "template" $spec.template "values" .Values) }}
 apiVersion: apps/v1
 kind: {{ $w.kind }}
 metadata:

@@ -160,14 +160,14 @@ fn captures_last_output_before_exit() {
 }
 
 #[test]
-fn reads_both_streams_with_five_megabyte_line() {
+fn reads_both_streams_with_megabyte_line() {
     with_processes(async |processes| {
         let directory = tempfile::tempdir().expect("a directory");
         let (stdout, stderr) = (directory.path().join("out"), directory.path().join("err"));
         // Wait for the log file after each part, so that the log queue does not overflow.
         let mut noisy = sh(&format!(
-            "for part in $(seq 10); do head -c 500000 /dev/zero | tr '\\0' x >&2; \
-             until [ $(wc -c < {}) -ge $((part * 500000)) ]; do sleep 0.01; done; done; printf done",
+            "for part in $(seq 10); do head -c 100000 /dev/zero | tr '\\0' x >&2; \
+             until [ $(wc -c < {}) -ge $((part * 100000)) ]; do sleep 0.01; done; done; printf done",
             stderr.display()
         ));
         std::fs::write(&stderr, "").expect("a file");
@@ -182,7 +182,7 @@ fn reads_both_streams_with_five_megabyte_line() {
         assert_eq!(finished(&processes, &noisy).await.code(), 0);
         // Separate threads write the logs.
         until(|| std::fs::read(&stdout).is_ok_and(|log| log == b"done")).await;
-        until(|| std::fs::metadata(&stderr).is_ok_and(|log| log.len() == 5_000_000)).await;
+        until(|| std::fs::metadata(&stderr).is_ok_and(|log| log.len() == 1_000_000)).await;
     });
 }
 

@@ -9,7 +9,6 @@ use kubesup_settings::paths::WRITTEN;
 use tracing::info;
 
 use super::Disk;
-use crate::Host;
 use crate::memory::is_in_memory;
 
 /// Whether kubesup saves the output of processes, in the hook logs and in the history.
@@ -24,7 +23,7 @@ pub(crate) enum CapturedOutput {
 impl Disk {
     /// Fails if the revision would put a Secret on a disk. The service directory must exist.
     pub(super) fn guard_secrets(&mut self, write: &Write) -> Result<(), DiskError> {
-        if self.host != Host::Container || write.settings.cache.secrets == Secrets::Anywhere {
+        if self.secrets == Secrets::Anywhere {
             return Ok(());
         }
         let (state, paths) = (&write.cluster_state, &write.paths);
