@@ -119,7 +119,8 @@ impl Lifecycle {
         self.record_exit(job, ended, end, reason, wanted, now);
         let settings = &self.policy.settings;
         let mut is_budget_exhausted = false;
-        let then = if self.is_final(cause) || self.reports_crash(job, duration) {
+        let is_crash = wanted == Requested::No && self.reports_crash(job, duration);
+        let then = if self.is_final(cause) || is_crash {
             NextStep::Finish(code)
         } else if let Some(backoff) = self.restarts.after_failure(
             now.mono,

@@ -90,6 +90,17 @@ fn consecutive_failures_restart_and_count_as_failure() {
 }
 
 #[test]
+fn restart_of_hung_program_is_no_crash() {
+    let policy = checked(OnHealthFailure::Restart)
+        .with(|settings| settings.on_exit = OnExit::RestartUntilHealthy);
+    let mut life = Harness::new(policy);
+    life.delivered(&[RUN]);
+    time_to_restart(&mut life);
+    assert_eq!(life.ended(Hook::Run, 143), [""; 0]);
+    assert_eq!(life.next(), ["start run", "start health-check"]);
+}
+
+#[test]
 fn high_threshold_delays_restart() {
     let policy = checked(OnHealthFailure::Restart).with(|it| it.health_check_threshold = 13);
     let mut life = Harness::new(policy);
