@@ -8,7 +8,7 @@ import textwrap
 from dataclasses import replace
 from http.client import HTTPException
 
-from deployments import HERE, TOKEN, Deployment, FileProject, Plain, Project
+from deployments import HERE, PRIVATE_TOKEN, TOKEN, Deployment, FileProject, Plain, Project
 from node import ApiServer, Pod
 from project_trial import FIRST, forge_state
 
@@ -139,6 +139,6 @@ def forge_and_recover(trial: Project) -> None:
 def token_of(trial: Deployment, pod: Pod) -> str:
     """Returns the token as a compromised node reads it, whose processes are outside the program's Landlock rules."""
     worker = trial.await_worker(pod)
-    status, token, errors = trial.run_as(worker, "/bin/cat", "/kubesup-token/token")
+    status, token, errors = trial.run_as(worker, "/bin/cat", PRIVATE_TOKEN)
     trial.expect(status == 0, f"the node can read the token: {errors}")
     return token

@@ -17,6 +17,7 @@ from project_trial import FIRST, GATE_TIMEOUT, Release
 
 HERE = Path(__file__).resolve().parent
 TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"
+PRIVATE_TOKEN = "/kubesup-token/token"
 
 
 class Deployment(BaseTrial):
@@ -225,11 +226,13 @@ class Project(Deployment):
         worker = self.await_worker()
         if not self.layout.starts_as_root:
             return
+        # If `init` could not read the image, it has also prepared for a user other than root.
+        token = PRIVATE_TOKEN if "cannot read image" in self.layout.warnings else TOKEN
         kubectl = [os.environ["KUBECTL"], f"--namespace={self.namespace}"]
-        status, _, errors = self._execute([*kubectl, "exec", self.pods()[0].name, "--", "cat", TOKEN], TIMEOUT)
+        status, _, errors = self._execute([*kubectl, "exec", self.pods()[0].name, "--", "cat", token], TIMEOUT)
         self.expect(status == 0, f"root can read the token: {errors}")
-        errors = self.run_as(worker, "/bin/cat", TOKEN)[2]
-        self.expect(f"{TOKEN}: Permission denied" in errors, f"the worker cannot read the token: {errors}")
+        errors = self.run_as(worker, "/bin/cat", token)[2]
+        self.expect(f"{token}: Permission denied" in errors, f"the worker cannot read the token: {errors}")
 
 
 class TemplateProject(Project):
