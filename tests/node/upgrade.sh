@@ -26,7 +26,9 @@ test_project() {
   local section=CHANGELOG.md#upgrade-a-project
   enter_project project
   with_previous create_file_project
-  add_certificate
+  store_certificate
+  block "$certificate" yaml 1 | add_annotations
+  block "$certificate" nginx 1 >>web/files/default.conf
   with_previous apply_change
   # The rollout state then has more than one revision.
   echo typo >>web/files/default.conf
