@@ -166,24 +166,16 @@ fn hooks_and_program_run_as_configured_user() {
 
 /// A script that writes 10 MB of lines, a single 5 MB line and invalid UTF-8 to both streams.
 const NOISY_HOOK: &str = "#!/bin/sh\nloud() { yes $(seq -s - 300) | head -c 10000000; head -c 5000000 /dev/zero | tr '\\0' y; printf '\\n\\377\\376 end\\n'; }\nloud\nloud >&2\n";
-const NOISY_HOOK_BYTES: u64 = 15_000_008;
 
-/// Returns the number of output bytes that a hook log contains or reports as dropped.
-fn written_or_dropped(log: &Path) -> u64 {
-    let log = std::fs::read(log).expect("a log");
-    let text = String::from_utf8_lossy(&log);
-    let (start, end) = (
-        "\n[kubesup: dropped ",
-        " bytes because the disk was too slow]\n",
-    );
-    let gaps = text
-        .split(start)
-        .skip(1)
-        .filter_map(|rest| rest.split_once(end));
-    let total = gaps.fold(log.len(), |total, (count, _)| {
-        total + count.parse::<usize>().expect("a count") - (start.len() + count.len() + end.len())
-    });
-    total as u64
+/// The size at which a hook log is rotated.
+const MAX_LOG_BYTES: usize = 1024 * 1024;
+
+/// Returns the size of a hook log, if it ends with the last output of [`NOISY_HOOK`] or reports that output as dropped.
+fn complete_size(log: &Path) -> Option<usize> {
+    let log = std::fs::read(log).ok()?;
+    let is_complete = log.ends_with(b"\xff\xfe end\n")
+        || log.ends_with(b" bytes because the disk was too slow]\n");
+    is_complete.then_some(log.len())
 }
 
 #[test]
@@ -213,10 +205,11 @@ fn large_and_binary_hook_output_does_not_block() {
         ] {
             let file = kubesup.file(&format!("logs/{log}.log"));
             wait_until(
-                &format!("{format}: all of {log}"),
-                || written_or_dropped(&file),
-                |length| *length == NOISY_HOOK_BYTES,
+                &format!("{format}: the end of {log}"),
+                || complete_size(&file),
+                |size| size.is_some_and(|size| size <= MAX_LOG_BYTES),
             );
+            assert!(kubesup.file(&format!("logs/{log}.log.1")).exists());
         }
         let (status, body) = kubesup.get("/services/demo/default/health");
         let health: Value = serde_json::from_str(&body).expect("JSON");
