@@ -88,6 +88,8 @@ spec:
         - name: app
           image: example.invalid/app
           command: [kubesup, run, --, app]
+          volumeMounts: [{name: kubesup, mountPath: /kubesup}]
+      volumes: [{name: kubesup, emptyDir: {medium: Memory}}]
 ---
 apiVersion: v1
 kind: ConfigMap
