@@ -20,7 +20,7 @@ pub const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount
 /// Maximum size in bytes of the token or namespace file. A larger file is ignored.
 ///
 /// A token takes 1 to 2 KB.
-const TEXT: u64 = 64 << 10;
+pub(super) const TEXT: u64 = 64 << 10;
 /// Maximum size in bytes of the mount table. A larger table is ignored.
 ///
 /// Enough for about 100,000 mounts.

@@ -11,12 +11,7 @@ use kubesup_settings::paths::PRIVATE_TOKEN;
 use tokio::sync::watch;
 use tracing::warn;
 
-use super::small_file;
-
-/// Maximum size in bytes of the token file.
-///
-/// A token takes 1 to 2 KB.
-const MAX_BYTES: u64 = 64 << 10;
+use super::{identity, small_file};
 
 /// How often the token is read again, as in client-go.
 ///
@@ -67,7 +62,7 @@ impl TokenReader {
 }
 
 fn read(file: &Path) -> io::Result<HeaderValue> {
-    let token = small_file::read(file, MAX_BYTES)?;
+    let token = small_file::read(file, identity::TEXT)?;
     let header = HeaderValue::try_from(format!("Bearer {}", token.trim()));
     let mut header = header.map_err(io::Error::other)?;
     header.set_sensitive(true);

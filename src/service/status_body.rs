@@ -17,7 +17,7 @@ use crate::open_enum::OpenEnum;
 /// The Pods with `hostNetwork` on a node share their addresses, so a connection can reach any of them.
 pub const POD_HEADER: &str = "kubesup-pod";
 
-/// The request header with which a client asks for no private text if the Pod has a Secret. Its value is ignored.
+/// The request header with which a client declines private text if the Pod has a Secret. Its value is ignored.
 ///
 /// The commands send it if their output can reach the log of a pipeline.
 pub const PROTECT_SECRETS_HEADER: &str = "kubesup-protect-secrets";

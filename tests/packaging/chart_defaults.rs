@@ -1,4 +1,4 @@
-//! Tests the chart's protections, and the values that it refuses before anything is applied.
+//! Tests the chart's protections, and the values that it rejects before anything is applied.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};

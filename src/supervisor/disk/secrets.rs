@@ -1,7 +1,7 @@
 //! Keeps the content of Secrets off the node's disk.
 //!
-//! kubesup refuses to write a file with such content to a directory that is not in memory. The output of a hook or of
-//! the program can quote any Secret of the container, so kubesup then also writes no hook logs and no history.
+//! kubesup rejects a revision that would write such content to a directory that is not in memory. The output of a hook
+//! or of the program can quote any Secret of the container, so kubesup then also saves no hook logs or history.
 
 use kubesup_service::{DiskError, Write};
 use kubesup_settings::cache::Secrets;

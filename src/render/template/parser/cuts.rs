@@ -85,8 +85,11 @@ pub(super) fn pieces(text: &str, min_tags: usize) -> Vec<Range<Cut>> {
     for tag in tags(text) {
         let (role, end) = (role(&tag), end(text, &tag));
         let gap = text.get(previous_end..tag.range.start).unwrap_or_default();
-        let line_end =
-            standalone_line_end(text, tag.range.start..end).filter(|_| role != Role::Value);
+        let line_end = if role == Role::Value {
+            None
+        } else {
+            standalone_line_end(text, tag.range.start..end)
+        };
         trimming.update(gap, &tag, role, line_end.is_some());
         (count, previous_end) = (count + 1, end);
         match role {
