@@ -137,6 +137,7 @@ CASES = [
     Case(
         "render: blocks in a block", 16, template("{{#if cfg.port}}\n{{cfg.port}}\n{{/if}}\n", "{{#if 1}}", "{{/if}}")
     ),
+    Case("render: tags that remove whitespace", 16, template("{{#if 1~}}\n{{cfg.port~}}\n{{/if~}}\n")),
     Case("render: backslashes", 200, template("\\")),
     Case("render: escaped braces", 500, template("\\{{ $value }}\n")),
     Case("check: workloads", 10, workloads),

@@ -21,12 +21,12 @@ const PIECE_TAGS: usize = 16;
 /// The characters that stand for other text during a parse. Unicode reserves them for such internal use.
 const RESERVED: Range<char> = '\u{FDD0}'..'\u{FDD4}';
 
-/// The expression that stands for a piece in the enclosing text, and its name.
-const PLACEHOLDER: &str = "{{\u{FDD3}}}";
-const PLACEHOLDER_NAME: &str = "\u{FDD3}";
+/// The name of the expression that stands for a piece in the enclosing text.
+const PLACEHOLDER: &str = "\u{FDD3}";
 
-/// An expression at each end of a piece, so that the engine does not see the start or the end of a template there.
-const BOUNDARY: &str = "{{_}}";
+/// The name of an expression at each end of a piece, so that the engine does not see the start or the end of a template
+/// there.
+const BOUNDARY: &str = "_";
 
 /// The reason why a parse has no result.
 #[derive(Debug)]
@@ -79,15 +79,14 @@ fn join_pieces(text: &str, tags: usize, cancel: &AtomicBool) -> Result<Template,
         let outside = pieces.partition_point(|it| it.range.start.offset < range.start.offset);
         let inner = pieces.split_off(outside);
         let mut excerpt = Excerpt::new(text);
-        excerpt.push_stand_in(BOUNDARY, range.start);
+        excerpt.push(&range.start.stand_in(BOUNDARY));
         excerpt.push_around(range.start, &inner, range.end.offset);
-        excerpt.push(BOUNDARY);
+        excerpt.push(&format!("{{{{{BOUNDARY}}}}}"));
         let mut template = compile(excerpt, inner)?;
         template.elements.pop();
         template.mapping.pop();
-        remove_line_start(template.elements.get_mut(1), range.start);
-        template.elements.remove(0);
-        template.mapping.remove(0);
+        template.elements.drain(..Cut::STAND_IN_TAGS);
+        template.mapping.drain(..Cut::STAND_IN_TAGS);
         pieces.push(Piece { range, template });
     }
     let mut excerpt = Excerpt::new(text);
@@ -119,19 +118,11 @@ impl<'a> Excerpt<'a> {
         self.end = self.end.after(text);
     }
 
-    /// Adds an expression in place of the text before a cut.
-    fn push_stand_in(&mut self, expression: &str, cut: Cut) {
-        self.push(expression);
-        if cut.starts_line() {
-            self.push("\n");
-        }
-    }
-
     /// Copies the source from `start` to the offset `end`, with a placeholder for each piece.
     fn push_around(&mut self, mut start: Cut, pieces: &[Piece], end: usize) {
         for Piece { range, .. } in pieces {
             self.copy(start, range.start.offset);
-            self.push_stand_in(PLACEHOLDER, range.end);
+            self.push(&range.end.stand_in(PLACEHOLDER));
             start = range.end;
         }
         self.copy(start, end);
@@ -175,18 +166,19 @@ impl<'a> Excerpt<'a> {
     /// Corrects the positions in a block, and inserts its pieces.
     fn complete(&self, template: &mut Template, pieces: &mut impl Iterator<Item = Piece>) {
         let mut mapping = std::mem::take(&mut template.mapping).into_iter();
-        let mut elements = std::mem::take(&mut template.elements)
-            .into_iter()
-            .peekable();
+        let mut elements = std::mem::take(&mut template.elements).into_iter();
         while let Some(mut element) = elements.next() {
             let position = mapping.next();
             if let TemplateElement::Expression(it) = &element
-                && it.name.as_name() == Some(PLACEHOLDER_NAME)
+                && it.name.as_name() == Some(PLACEHOLDER)
                 && let Some(piece) = pieces.next()
             {
                 template.elements.extend(piece.template.elements);
                 template.mapping.extend(piece.template.mapping);
-                remove_line_start(elements.peek_mut(), piece.range.end);
+                for _ in 1..Cut::STAND_IN_TAGS {
+                    elements.next();
+                    mapping.next();
+                }
                 continue;
             }
             for body in bodies(&mut element) {
@@ -199,16 +191,6 @@ impl<'a> Excerpt<'a> {
                 template.mapping.push(position);
             }
         }
-    }
-}
-
-/// Removes the newline of [`Excerpt::push_stand_in`] from the following element, unless a `~` has removed it.
-fn remove_line_start(element: Option<&mut TemplateElement>, cut: Cut) {
-    if let Some(TemplateElement::RawString(text)) = element
-        && cut.starts_line()
-        && text.starts_with('\n')
-    {
-        text.remove(0);
     }
 }
 

@@ -1,8 +1,11 @@
-//! Finds the places at which a template can be cut without changing how the engine treats its whitespace.
+//! Finds the places at which a template can be cut, and how the engine treats the whitespace after each of them.
 
 use std::ops::Range;
 
 use crate::template::scan::{Tag, TagKind, tags};
+
+/// The characters that the engine's grammar skips between tokens.
+const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
 
 /// A 1-based line and column. Columns count characters, as in the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +35,7 @@ impl Position {
 pub(super) struct Cut {
     pub(super) offset: usize,
     pub(super) position: Position,
+    trimming: Trimming,
 }
 
 impl Cut {
@@ -39,10 +43,23 @@ impl Cut {
     pub(super) const START: Cut = Cut {
         offset: 0,
         position: Position { line: 1, column: 1 },
+        trimming: Trimming::NONE,
     };
 
-    pub(super) fn starts_line(self) -> bool {
-        self.position.column == 1
+    /// The number of tags in [`Cut::stand_in`].
+    pub(super) const STAND_IN_TAGS: usize = 3;
+
+    /// Returns tags that can replace the text before the cut, because they have the same effect on the text after it.
+    /// The first tag is an expression with this name.
+    pub(super) fn stand_in(self, name: &str) -> String {
+        // The first `~` makes the engine skip the newlines around the comment, so that its effect is still pending.
+        let comment = match self.trimming.line {
+            Line::Removed => "\n{{! }}\n",
+            Line::Kept | Line::Unknown => "{{! }}",
+        };
+        let tilde = if self.trimming.has_tilde { "~" } else { "" };
+        let line_start = if self.position.column == 1 { "\n" } else { "" };
+        ["{{", name, "~}}", comment, "{{_", tilde, "}}", line_start].concat()
     }
 }
 
@@ -60,12 +77,21 @@ enum Role {
 }
 
 /// The whitespace that the engine will remove from the next text.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Copy)]
 struct Trimming {
     /// The last tag other than a comment ends with `~`.
     has_tilde: bool,
-    /// A tag may have been alone on its line, and no text has followed.
-    has_standalone: bool,
+    line: Line,
+}
+
+/// What the engine does with an empty line at the start of the next text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Line {
+    Kept,
+    /// A tag was alone on its line, and no text has followed.
+    Removed,
+    /// The result depends on whether the engine reads a name such as `elsewhere` as a value.
+    Unknown,
 }
 
 /// The start of the next piece in a block.
@@ -80,7 +106,7 @@ struct PieceStart {
 pub(super) fn pieces(text: &str, min_tags: usize) -> Vec<Range<Cut>> {
     let mut pieces = Vec::new();
     let (mut start, mut outer_starts) = (None::<PieceStart>, Vec::new());
-    let mut trimming = Trimming::default();
+    let mut trimming = Trimming::NONE;
     let (mut count, mut previous_end, mut last_cut) = (0, 0, Cut::START);
     for tag in tags(text) {
         let (role, end) = (role(&tag), end(text, &tag));
@@ -100,13 +126,17 @@ pub(super) fn pieces(text: &str, min_tags: usize) -> Vec<Range<Cut>> {
         }
         let offset = line_end.unwrap_or(end);
         let passed = text.get(last_cut.offset..offset).unwrap_or_default();
-        let is_trimmed = trimming.has_tilde
-            || (trimming.has_standalone && (line_end.is_none() || !passed.ends_with('\n')));
-        if is_trimmed || matches!(role, Role::Open | Role::Branch) || offset == text.len() {
+        // A stand-in cannot reproduce a single carriage return.
+        let is_unknown = trimming.line == Line::Unknown || passed.ends_with('\r');
+        if is_unknown || matches!(role, Role::Open | Role::Branch) || offset == text.len() {
             continue;
         }
         let position = last_cut.position.after(passed);
-        last_cut = Cut { offset, position };
+        last_cut = Cut {
+            offset,
+            position,
+            trimming,
+        };
         if let Some(start) = start {
             if count - start.tags < min_tags {
                 continue;
@@ -123,16 +153,28 @@ pub(super) fn pieces(text: &str, min_tags: usize) -> Vec<Range<Cut>> {
 }
 
 impl Trimming {
+    const NONE: Trimming = Trimming {
+        has_tilde: false,
+        line: Line::Kept,
+    };
+
     /// Advances over a tag and the text before it.
     fn update(&mut self, gap: &str, tag: &Tag<'_>, role: Role, is_standalone: bool) {
         // After `~`, the engine skips text that has only whitespace.
-        let text = if self.has_tilde { gap.trim() } else { gap };
-        self.has_standalone &= text.is_empty();
-        match role {
-            Role::Value => {}
-            Role::Branch => self.has_standalone |= is_standalone,
-            Role::Statement | Role::Open | Role::Close => self.has_standalone = is_standalone,
+        let is_skipped = self.has_tilde && gap.trim_matches(WHITESPACE).is_empty();
+        if !gap.is_empty() && !is_skipped {
+            self.line = Line::Kept;
         }
+        let after_statement = if is_standalone {
+            Line::Removed
+        } else {
+            Line::Kept
+        };
+        self.line = match role {
+            Role::Value => self.line,
+            Role::Branch if !is_plain_branch(tag) && self.line != after_statement => Line::Unknown,
+            Role::Branch | Role::Statement | Role::Open | Role::Close => after_statement,
+        };
         if let TagKind::Mustache(it) | TagKind::RawStart(it) | TagKind::RawEnd(it) = &tag.kind {
             self.has_tilde = it.inside.trim_end().ends_with('~');
         }
@@ -142,6 +184,15 @@ impl Trimming {
 /// Returns the content of a tag from its first token.
 fn word(inside: &str) -> &str {
     inside.trim_start_matches(|c: char| c == '~' || c.is_ascii_whitespace())
+}
+
+/// Returns whether a tag with the role [`Role::Branch`] is certainly not a value.
+fn is_plain_branch(tag: &Tag<'_>) -> bool {
+    let TagKind::Mustache(it) = &tag.kind else {
+        return false;
+    };
+    let mut words = word(it.inside).split(|c| c == '~' || WHITESPACE.contains(&c));
+    matches!(words.next(), Some("else" | "^"))
 }
 
 fn role(tag: &Tag<'_>) -> Role {
