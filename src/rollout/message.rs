@@ -190,6 +190,8 @@ pub struct Grant {
     pub own_copy: Option<ConfigMapRevision>,
     /// The group's stable revision, which needs no more evidence.
     pub stable: Option<ConfigMapRevisionId>,
+    /// The ConfigMaps before the attempted edit, if no member has accepted that edit and this container has no files yet.
+    pub before_edit: Option<ConfigMapRevision>,
     /// Whether the cache must have the own copy instead of the revision on disk. In a group, the next container starts
     /// with the cached revision if it cannot reach the API server.
     pub caches_only_own_copy: bool,

@@ -203,6 +203,53 @@ fn failed_edit_gets_one_attempt_after_rolling_update() {
     assert_eq!(group.loads("unhealthy"), 1);
 }
 
+/// Returns two members with a template that prints `cfg.size`.
+fn group_with_size() -> Group {
+    let mut group = Group::empty();
+    group.package.write("config/size", "{{cfg.size}}");
+    group.write_config("greeting = 'old'\nsize = 1");
+    group.with_members(2)
+}
+
+const MISSPELLED_SIZE: &str = "greeting = 'misspelled'\nszie = 2";
+const UNDEFINED_SIZE: &str = "{{cfg.size}} is undefined with this edit";
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn edit_that_introduces_undefined_value_fails() {
+    let mut group = group_with_size();
+    group.write_config(MISSPELLED_SIZE);
+    let has_decided = |group: &Group| {
+        group.status(0)["rollout"]["phase"] == "Failed" || group.loads("misspelled") > 0
+    };
+    group.until("the canary has a result", has_decided, |it| *it);
+    assert_eq!(group.loads("misspelled"), 0);
+    assert_outcome(&group.wait("2m"), 1, UNDEFINED_SIZE);
+    group.expect_start(2, "old");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn release_that_introduces_undefined_value_stalls() {
+    let mut group = group_with_size();
+    // Only the Pods of a new template take an edit that arrives with it, and they have no previous files.
+    group.annotations["kubectl.kubernetes.io/restartedAt"] = json!("now");
+    group.deploy(2);
+    group.write_config(MISSPELLED_SIZE);
+    group.create_pod(2);
+    group.report_updated(1);
+    let has_decided = |group: &Group| {
+        group.kubesup(2).log().contains(UNDEFINED_SIZE) || group.loads("misspelled") > 0
+    };
+    group.until("the new Pod has a result", has_decided, |it| *it);
+    assert_eq!(group.running(), ["old", "old", ""]);
+    assert_outcome(&group.wait("4s"), 1, "did not finish within 4s");
+
+    group.write_config("greeting = 'new'\nsize = 2");
+    group.expect_journal(2, &["new"]);
+    group.kubesup(2).wait_ready();
+}
+
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn unready_member_is_named_and_does_not_stop_reload() {

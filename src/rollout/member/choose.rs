@@ -279,13 +279,13 @@ impl Member {
         if self.is_uninformed() || (is_live && is_edit && awaits_workload) {
             return None;
         }
-        if self.starts_with_stable(latest) {
-            if let Some(stable) = self.fallback(latest) {
-                return Some((Choice::Follow, stable));
-            }
-            if is_live && self.awaits_stored_copy() && self.client.error().is_none() {
-                return None;
-            }
+        if self.starts_with_stable(latest)
+            && let Some(stable) = self.fallback(latest)
+        {
+            return Some((Choice::Follow, stable));
+        }
+        if is_live && self.awaits_stored_copy() && self.client.error().is_none() {
+            return None;
         }
         let is_retry = self.has_failed(latest)
             && self.failed_start.is_some()
@@ -369,12 +369,31 @@ impl Member {
         }
     }
 
+    /// Returns whether the revision is an edit that has passed on no member, and this container has no files yet.
+    fn is_first_to_validate(&self, revision: ConfigMapRevisionId) -> bool {
+        self.local.written.is_none()
+            && self.group().is_some_and(|group| {
+                let has_passed = group.target == revision
+                    && !matches!(group.stage, Stage::Canary | Stage::Failed(_));
+                group.stable != revision && !has_passed
+            })
+    }
+
+    /// See [`Grant::before_edit`](crate::Grant::before_edit).
+    pub(super) fn before_edit(&self) -> Option<&ConfigMapRevision> {
+        let edit = self
+            .attempted()
+            .filter(|it| self.is_first_to_validate(*it))?;
+        self.fallback(edit)
+    }
+
     /// Returns whether this member needs the stored copy of the stable revision, and has not read it yet.
     pub(super) fn awaits_stored_copy(&self) -> bool {
         let (Some(group), Some(latest)) = (self.group(), self.latest().or(self.attempted())) else {
             return false;
         };
         let is_needed = self.has_failed(latest)
+            || self.is_first_to_validate(latest)
             || (self.history == ContainerHistory::New && self.starts_with_stable(latest));
         is_needed
             && group.stored_size.is_some()

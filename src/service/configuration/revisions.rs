@@ -405,9 +405,13 @@ impl Revisions {
 
     /// Returns the revision that a candidate edits, or `None` if the candidate is not an edit.
     ///
-    /// The first revision is not, and neither is the group's stable revision, to which a member must be able to return.
+    /// A container's first revision is an edit only if no other member has validated it, as in a release. The group's
+    /// stable revision is never an edit, because a member must be able to return to it.
     pub(crate) fn baseline(&self, candidate: &Candidate, revision: &Revision) -> Option<Baseline> {
-        let accepted = self.accepted.as_ref()?;
+        let before = self.accepted.clone().or_else(|| {
+            let config_maps = self.grant.as_ref()?.before_edit.as_ref()?;
+            Some(revision.with_config_maps(config_maps, self.known()))
+        })?;
         let is_stored =
             self.attempt().is_some_and(|it| it.is_stored) && self.is_attempted(revision);
         if candidate.has_config_maps()
@@ -417,10 +421,10 @@ impl Revisions {
         }
         // The deletion of an optional object always removes its values.
         let sources = &revision.inputs.sources;
-        let mut deleted = candidate.parts.clone();
+        let mut deleted = before.changes(revision);
         deleted
             .retain(|part| sources.references.covers(part) && !sources.objects.contains_key(part));
-        let Revision { inputs, base, .. } = accepted.with(revision, &deleted);
+        let Revision { inputs, base, .. } = before.with(revision, &deleted);
         Some(Baseline { inputs, base })
     }
 
