@@ -34,10 +34,10 @@ stop() { # POD
   wait $follower || true
 }
 
-# Makes an invalid edit, then kills the program. The program must restart in the same container with the previous
-# configuration.
-assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous configuration is in effect)
-  local address old_pid before queried=$1
+# Makes an invalid edit, then kills the program. The program must restart with the previous configuration. CONDITION is
+# true if that is in effect. RESTARTS is 1 if the Pod's on-exit setting lets Kubernetes restart the container.
+assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION RESTARTS
+  local address old_pid old_process expected queried=$1
   # shellcheck disable=SC2034 # The condition uses it.
   address=$(k get pod "$1" -o 'jsonpath={.status.podIP}')
   api() { forwarded_get "$queried" "$1"; }
@@ -47,14 +47,18 @@ assert_rejected() { # POD CONFIGMAP KEY VALUE CONDITION (true if the previous co
   revision() { api metrics | grep "^kubesup_revision_info.*state=\"$1\"" | grep -o 'revision="[^"]*"'; }
   # An exit during the stability window would also fail the current revision.
   await "the latest revision of $1 is stable" 60 'stable=$(revision stable) && [ "$stable" = "$(revision latest)" ]'
-  before=$(restarts)
+  # shellcheck disable=SC2034 # The last condition uses it.
+  expected=$(restarts | sed "s/^\($(k get pod "$1" -o 'jsonpath={.metadata.uid}')\) 0$/\1 $6/")
   old_pid=$(main_pid)
+  # A new container can reuse the PID.
+  # shellcheck disable=SC2034 # A condition uses it.
+  old_process="$old_pid $(restarts)"
   k patch configmap "$2" --type=merge -p "{\"data\": {\"$3\": \"$4\"}}" >/dev/null
   await "$1 rejects $3=$4" 20 'api "readyz?verbose" | grep -qF "the check hook exited with status 1"'
   k exec "$1" -c main -- /bin/sh -c "kill -9 $old_pid"
-  await "$1 is ready with a new process" 30 '[ -n "$(main_pid)" ] && [ "$(main_pid)" != '"$old_pid"' ] && api readyz | grep -qx ok'
+  await "$1 is ready with a new process" 30 'pid=$(main_pid) && [ -n "$pid" ] && [ "$pid $(restarts)" != "$old_process" ] && api readyz | grep -qx ok'
   await "$1 uses the previous configuration" 20 "$5"
-  [ "$(restarts)" = "$before" ] || fail "a container was restarted: $(restarts)"
+  await "Kubernetes counts $6 restarts of $1, and no others" 20 '[ "$(restarts)" = "$expected" ]'
 }
 
 # nginx uses tests/packaging/overlay, with leader election enabled. Every Pod must validate each edit, so the rollout is
@@ -72,8 +76,8 @@ address=$(k get pod shop-web-0 -o 'jsonpath={.status.podIP}')
 page() { curl -sS --max-time 5 "http://$address:8080/"; }
 await "nginx lists its three peers" 10 '[ "$(page | grep -o "10\.244\.0\.[0-9]*" | sort -u | wc -l)" = 3 ]'
 pass "unmodified nginx serves a page from a ConfigMap template in a restricted Pod"
+assert_rejected shop-web-0 shop-config worker_connections many 'page | grep -q shop' 1
 before=$(restarts)
-assert_rejected shop-web-0 shop-config worker_connections many 'page | grep -q shop'
 k patch configmap shop-config --type=merge -p '{"data": {"worker_connections": "78"}}' >/dev/null
 await "the valid edit is rendered" 20 'k exec shop-web-0 -c main -- /bin/cat /kubesup/svc/shop/config/nginx.conf | grep -q "worker_connections 78"'
 [ "$(restarts)" = "$before" ] || fail "an edit restarted a container: $(restarts)"
@@ -162,7 +166,7 @@ await "PostgreSQL uses the template's default work_mem" 30 '[ "$(setting)" = 4MB
 k patch configmap postgres-config --type=merge -p '{"data": {"work_mem": "7MB"}}' >/dev/null
 await "PostgreSQL is reconfigured" 10 '[ "$(setting)" = 7MB ]'
 [ "$(restarts | awk '{ print $2 }')" = 0 ] || fail "PostgreSQL was restarted"
-assert_rejected postgres-it-0 postgres-config work_mem lots '[ "$(setting)" = 7MB ]'
+assert_rejected postgres-it-0 postgres-config work_mem lots '[ "$(setting)" = 7MB ]' 0
 stop postgres-it-0
 # SIGINT requests a fast shutdown. SIGTERM would request a smart shutdown, which waits for every client.
 grep -q "received fast shutdown request" "$NODE_WORK/postgres-it-0.log" || fail "PostgreSQL did not receive SIGINT: $(tail -n 20 "$NODE_WORK/postgres-it-0.log")"
