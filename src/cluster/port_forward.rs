@@ -318,6 +318,13 @@ pub fn port(pod: &Pod) -> u16 {
         .unwrap_or(PORT)
 }
 
+/// Returns how often Kubernetes has restarted the container that runs kubesup.
+pub fn container_restarts(pod: &Pod) -> u64 {
+    let status =
+        own_container(pod).and_then(|own| kubesup_state::pod::container_status(pod, &own.name));
+    status.map_or(0, |status| status.restart_count.unsigned_abs().into())
+}
+
 /// Returns the container that runs kubesup.
 fn own_container(pod: &Pod) -> Option<&Container> {
     let spec = pod.spec.as_ref()?;

@@ -62,6 +62,8 @@ impl Query {
 struct Reported {
     pod: String,
     response: Result<String, String>,
+    /// The restarts that the response does not count, because they have also restarted kubesup.
+    container_restarts: u64,
 }
 
 /// Prints a status row for each Pod.
@@ -295,6 +297,10 @@ async fn pod_result(
     Reported {
         pod: named.name.clone(),
         response,
+        container_restarts: named
+            .pod
+            .as_ref()
+            .map_or(0, port_forward::container_restarts),
     }
 }
 
@@ -386,6 +392,9 @@ fn read(pod_result: &Reported) -> PodStatus {
     match status {
         Ok(status) => Ok(Status {
             pod: Some(pod_result.pod.clone()),
+            restart_count: status
+                .restart_count
+                .saturating_add(pod_result.container_restarts),
             ..status
         }),
         Err(message) => Err(FailedQuery {
