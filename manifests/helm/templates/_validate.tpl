@@ -74,12 +74,18 @@ watch
      need the token. Only a release with a cluster-scoped policy can expect to read bindings outside its namespace. */}}
 {{- define "kubesup.validateHiddenToken" -}}
 {{- $account := include "kubesup.serviceAccount" . -}}
+{{- $ownRoles := list -}}
+{{- range $path, $_ := .Files.Glob "files/**.yaml" -}}
+{{- range regexSplit "(?m)^---$" ($.Files.Get $path) -1 -}}
+{{- with (fromYaml .).roleRef }}{{ $ownRoles = append $ownRoles (printf "%s-%s" $.Release.Name .name) }}{{ end -}}
+{{- end -}}
+{{- end -}}
 {{- $version := "rbac.authorization.k8s.io/v1" -}}
 {{- $bindings := default list (lookup $version "RoleBinding" (ternary "" .Release.Namespace .Values.components.rollout) "").items -}}
 {{- if .Values.components.rollout }}{{ $bindings = concat $bindings (default list (lookup $version "ClusterRoleBinding" "" "").items) }}{{ end -}}
 {{- range $binding := $bindings -}}
 {{- range .subjects -}}
-{{- if and (eq .kind "ServiceAccount") (eq .name $account) (eq (toString (default $binding.metadata.namespace .namespace)) $.Release.Namespace) (not (contains "kubesup" $binding.roleRef.name)) -}}
+{{- if and (eq .kind "ServiceAccount") (eq .name $account) (eq (toString (default $binding.metadata.namespace .namespace)) $.Release.Namespace) (not (has $binding.roleRef.name $ownRoles)) -}}
 {{- fail (printf "workload.pod.automountServiceAccountToken: the binding %s gives the service account %s the role %s, but the program would not be able to read the token: set this value to true if the program or a sidecar calls the API server, and otherwise to false" $binding.metadata.name $account $binding.roleRef.name) -}}
 {{- end -}}
 {{- end -}}
