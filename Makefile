@@ -96,7 +96,7 @@ test-system: ## Run the tests that need root, a browser or Debian's programs
 	@tests/run.py $@
 
 test-node-short: node-programs ## Run the README, the guides, the tests of Secrets, two image layouts and Habitat packages on a real node
-	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && $(node) tests/node/secrets.sh && \
+	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && \
 	  $(node) tests/node/stock/with-habitat.sh redis unprivileged-file redis-offline; $(call summary,$(rest_of_node))
 
 compare-short: ## Run four scenarios of make compare

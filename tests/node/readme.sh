@@ -2,7 +2,7 @@
 # Runs the commands of the README, the tutorial and the guides for projects and charts, as a reader does. Called by
 # tests/node/run.sh. The arguments select tests, and the default is all tests.
 #
-# Node requirements: kubesup demo nginx unbound stock/nginx stock/busybox stock/broken registry helm helm-4
+# Node requirements: kubesup demo nginx unbound stock/nginx stock/unprivileged stock/busybox stock/broken registry helm helm-4
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"
@@ -14,7 +14,10 @@ set -euo pipefail
 . "$here/readme/udp.sh"
 . "$here/readme/hang.sh"
 . "$here/readme/daily.sh"
+. "$here/readme/plain.sh"
 . "$here/readme/defaults.sh"
+. "$here/readme/disk.sh"
+. "$here/readme/token.sh"
 . "$here/readme/leader.sh"
 . "$here/readme/guide.sh"
 
@@ -39,13 +42,19 @@ test_example() {
 
 prepare_node
 serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
+# The longest tests go first. They mostly wait near their end, and the others use that time.
+[ $# -gt 0 ] || set -- leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily secret kinds udp \
+  hang tutorial project_guides project file_environments chart_token unknown_annotation password renewal key_on_disk key \
+  project_token crash experiment example
+# shellcheck disable=SC2034 # The condition of `await` uses it.
+max_running=18
 tests=()
-[ $# -gt 0 ] || set -- example project tutorial experiment daily file_environments templates stalls secret udp hang kinds \
-  password project_guides leader worker stuck_worker environments helm_3 helm_4 gate renewal unknown_annotation
 for name; do
+  await "a test ends, so that $name can start" 600 '[ "$(jobs -rp | grep -cFxf <(printf "%s\n" "${tests[@]}"))" -lt $max_running ]'
   "test_$name" &
   tests+=($!)
 done
 result=0
 for test in "${tests[@]}"; do wait "$test" || result=1; done
-exit $result
+[ $result = 0 ] || exit $result
+[[ " $* " != *" key "* ]] || restart_with_key_during_outage

@@ -92,9 +92,6 @@ run_on_node "$here/kustomize-base.sh"
 echo "# the README and the guides"
 run_on_node "$here/readme.sh"
 
-echo "# Secrets and the token"
-run_on_node "$here/secrets.sh"
-
 echo "# projects with the layouts of official images"
 run_on_node "$here/stock.sh"
 

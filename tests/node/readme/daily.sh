@@ -148,7 +148,16 @@ test_password() {
   await "the log has the password" 90 "k logs --selector='pod-template-hash!=$old' --tail=-1 | grep swordfish"
   expect 1 "$wait --show-output" swordfish
   pass "password: the commands print the program's error only on request"
-  expect 0 "kubectl delete -k web"
+
+  k create secret generic plain --from-literal='password=# hunter2' >/dev/null
+  echo 'server { listen 80; } include /etc/secrets/password;' | deploy_plain plain /etc/secrets 80
+  k patch secret plain --patch='{"stringData": {"password": "swordfish;"}}' >/dev/null
+  expect 0 "kubectl rollout restart deployment/plain"
+  await "the plain Pod's log has the password" 90 "k logs --selector=app=plain --tail=-1 | grep swordfish"
+  expect 1 "kubectl rollout status deployment/plain --timeout=2s" 'timed out'
+  ! grep swordfish output || fail "kubectl prints the password"
+  pass "password: for a plain Deployment, only the log has that error too"
+  expect 0 "kubectl delete -k web && kubectl delete -f plain.yaml"
 }
 
 # Deploys a project with a template as another kind of workload, and edits a value. stock.sh does that with a file.

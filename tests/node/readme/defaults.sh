@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # readme.sh and project.sh define the variables.
-# Tests that the defaults turn two silent failures into safe behavior. Sourced by readme.sh.
+# Tests that the defaults turn silent failures into safe behavior. Sourced by readme.sh.
 
 # Creates a template project without a reload, whose edits become stable quickly.
 create_project_without_reload() {
@@ -18,6 +18,8 @@ test_renewal() {
   add_tls_server web/config/default.conf
   apply_change
   every_pod serves_tls Hello || fail "a Pod lacks the first certificate"
+  deploy_plain_with_certificate
+  cp tls.crt first.crt
   send_requests
   before=$(project_containers)
 
@@ -27,7 +29,12 @@ test_renewal() {
   [ "$(project_containers)" = "$before" ] || fail "the renewal replaced a Pod or restarted a container"
   assert_only_successes
   pass "renewal: without a reload, every program restarts with the renewed certificate. $(count_requests)"
-  expect 0 "kubectl delete -k web"
+
+  expect 0 "kubectl rollout status deployment/plain"
+  cp first.crt tls.crt
+  serves_tls "$(plain_address)" Hello || fail "the plain Pod does not serve the first certificate"
+  pass "renewal: a plain Deployment reports success, and still serves the first certificate"
+  expect 0 "kubectl delete -k web && kubectl delete -f plain.yaml"
 }
 
 test_unknown_annotation() {
@@ -52,5 +59,25 @@ test_unknown_annotation() {
   await_response Hello
   assert_only_successes
   pass "annotation: a release with an unknown annotation stalls, and the old Pods keep serving. $(count_requests)"
+
+  create_certificate web-tls
+  deploy_plain_with_certificate
+  expect 1 "sed s/readinessProbe/readynessProbe/ plain.yaml | kubectl apply -f -" 'unknown field.*readynessProbe'
+  serves_tls "$(plain_address)" Hello || fail "the plain Pod has stopped serving"
+  pass "annotation: a plain release with a misspelled probe fails too, and its old Pod keeps serving"
+  expect 0 "kubectl delete -k web && kubectl delete -f plain.yaml"
+}
+
+test_crash() {
+  local pod
+  enter_project crash
+  create_project_without_reload
+  apply_change
+  pod=$(project_pods '{.metadata.name}' | sed -n 1p)
+  k exec "$pod" -c main -- sh -c "kill -KILL $(main_pid "$pod")" || true
+  await "Kubernetes counts the crash" 90 "k get pod $pod -o 'jsonpath={.status.containerStatuses[0].restartCount}' | grep -x 1"
+  await_response Hello
+  expect 0 "kubesup status deployment/web" "^$pod .* 1$"
+  pass "crash: Kubernetes and kubesup status count the first crash of a healthy program"
   expect 0 "kubectl delete -k web"
 }

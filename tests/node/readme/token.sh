@@ -1,5 +1,5 @@
-# shellcheck shell=bash disable=SC2154 # secrets.sh defines the variables.
-# Tests that a program without root cannot use kubesup's token. Sourced by secrets.sh.
+# shellcheck shell=bash disable=SC2154 # readme.sh defines the variables.
+# Tests that a program without root cannot use kubesup's token. Sourced by readme.sh.
 
 standard_token=/var/run/secrets/kubernetes.io/serviceaccount/token
 
@@ -18,7 +18,7 @@ assert_confined() { # WORKLOAD NAME...
 test_project_token() {
   local probe='sh /kubesup/svc/web/files/probe.sh' token
   enter_project token restricted
-  cp "$here/secrets/probe.sh" .
+  cp "$here/readme/probe.sh" .
   echo 'server { listen 8080; return 200 Hello; }' >default.conf
   expect 0 "kubesup init web --image unprivileged --file default.conf=/etc/nginx/conf.d/default.conf --file probe.sh \
     --check '$probe check nginx -t' --reconfigure signal:HUP --reconfigure-confirm workers \
@@ -41,6 +41,10 @@ PATCH
   assert_confined deployment/web program check health-check
   expect 0 "kubectl exec deployment/web -c sidecar -- cat $standard_token" '^ey'
   pass "token: the program, its check and its health check are confined, and a sidecar keeps its token"
+
+  # The sidecar runs like a plain container with the same account.
+  expect 0 "kubectl exec deployment/web -c sidecar -i -- sh -s plain cat /tmp/report.plain <probe.sh" '^allowed: the standard token'
+  pass "token: in a plain container, the same program reads the token"
 
   sed -i s/Hello/Bonjour/ web/files/default.conf
   expect 0 "kubectl apply -k web && kubesup rollout status deployment/web --wait"
@@ -77,7 +81,7 @@ hooks:
     ! grep typo {{pkg.svc_config_path}}/value
 config: {value: first}
 VALUES
-  upgrade+=" --set-file 'templates.probe\\.sh=$here/secrets/probe.sh'"
+  upgrade+=" --set-file 'templates.probe\\.sh=$here/readme/probe.sh'"
   expect 0 "$upgrade"
   assert_confined statefulset/web-main program hook
   pass "chart: the program and its hooks are confined"
@@ -88,7 +92,8 @@ VALUES
   expect 0 "kubectl exec web-main-0 -- cat /kubesup/svc/web/config/value" '^second$'
   pass "chart: an upgrade waits for its edit, and fails if the edit fails"
 
-  expect 0 "kubectl create rolebinding discovery --clusterrole=view --serviceaccount=chart:web-kubesup"
+  expect 0 "kubectl create role web-kubesup-discovery --verb=list --resource=services"
+  expect 0 "kubectl create rolebinding discovery --role=web-kubesup-discovery --serviceaccount=chart:web-kubesup"
   expect 1 "$upgrade" 'automountServiceAccountToken: the binding discovery'
   expect 0 "$upgrade --set workload.pod.automountServiceAccountToken=true"
   await "the program has the standard token" 30 "k exec web-main-0 -- grep 'allowed: the standard token' /tmp/report.program"

@@ -1,5 +1,5 @@
-# shellcheck shell=bash disable=SC2154,SC2034 # secrets.sh and its libraries define and use the variables.
-# Tests that the key of the certificate guide stays off the node's disk. Sourced by secrets.sh.
+# shellcheck shell=bash disable=SC2154,SC2034 # readme.sh and its libraries define and use the variables.
+# Tests that the key of the certificate guide stays off the node's disk. Sourced by readme.sh.
 
 # Prints each file of a Pod or a container that has the key and is not on a volume in memory. The directory of the test
 # has the key itself, and is older than the search.
@@ -37,16 +37,17 @@ test_key_on_disk() {
   pass "disk: cache-secrets accepts the disk"
 }
 
-prepare_outage() {
+test_key() {
   deploy_certificate key
   apply_change
   await "three Pods have the certificate" 90 'every_pod serves_tls Hello'
+  deploy_plain_with_certificate
   [ -z "$(files_with_key)" ] || fail "the key is on the disk: $(files_with_key)"
-  pass "key: no file on the node's disk has the key"
+  pass "key: no file on the node's disk has the key, neither of the project nor of a plain Deployment"
 }
 
-# Stops the API server, so no other test may run.
-test_outage() {
+# Continues test_key. Stops the API server, so no other test may run.
+restart_with_key_during_outage() {
   local pod address container process
   suite=key
   cd "$NODE_WORK/pages/key/empty" || exit
