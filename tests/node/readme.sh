@@ -44,8 +44,8 @@ prepare_node
 serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
 # The longest tests go first. They mostly wait near their end, and the others use that time.
 [ $# -gt 0 ] || set -- leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily secret kinds udp \
-  hang tutorial project_guides project file_environments chart_token unknown_annotation password renewal key_on_disk key \
-  project_token crash experiment example
+  hang tutorial project_guides project leader_release password file_environments chart_token unknown_annotation \
+  renewal key_on_disk project_token key crash example experiment
 # shellcheck disable=SC2034 # The condition of `await` uses it.
 max_running=18
 tests=()

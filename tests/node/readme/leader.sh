@@ -59,26 +59,32 @@ undo_release() {
   expect 0 "kubectl rollout undo deployment/$instance && kubesup rollout status deployment/$instance --wait"
 }
 
-test_leader() {
-  local term pids old page=docs/how-to/elect-a-leader.md
-  enter_project leader
+deploy_leader() { # PAGE
   create_template_project
-  add_snippets $page
-  add_hook $page 2 check
+  add_snippets "$1"
+  add_hook "$1" 2 check
   sed -i '\|^ *kubesup.dev/check:|d' web/deployment.yaml
-  run_commands $page 1
+  run_commands "$1" 1
   grep -qF "$(leader_name)" output || fail "the last command does not name the leader: $(cat output)"
+}
 
-  (
-    cp -r web good
-    send_requests
-    echo '{{#if svc.me.leader}}add_haeder Role leader;{{/if}}' >>web/config/default.conf
-    assert_release_stalls 'unknown directive .*add_haeder'
-    undo_release
-    assert_only_successes
-    cp -r good/. web
-  )
-  pass "leader: a typo in the leader's file stalls a release. $(count_requests)"
+test_leader_release() {
+  local old
+  enter_project leader-release
+  deploy_leader docs/how-to/elect-a-leader.md
+  send_requests
+  echo '{{#if svc.me.leader}}add_haeder Role leader;{{/if}}' >>web/config/default.conf
+  assert_release_stalls 'unknown directive .*add_haeder'
+  undo_release
+  assert_only_successes
+  pass "leader-release: a typo in the leader's file stalls a release. $(count_requests)"
+  expect 0 "kubectl delete -k web"
+}
+
+test_leader() {
+  local term pids page=docs/how-to/elect-a-leader.md
+  enter_project leader
+  deploy_leader $page
 
   block $page yaml 2 | add_annotations
   cp -r web one-service
