@@ -98,9 +98,10 @@ for variant in "component switched" "shared switched" "component dropped" "share
     [ "$context" = '{}' ] || group=2000
     deploy "$layout" "$context" "$user" $group
     assert_attack_fails 0
-    # Without kubesup's protection, a volume of this Pod is writable, and fsGroup determines its group.
+    # Without kubesup's protection, a volume of this Pod is writable, and fsGroup determines its group. A volume in
+    # memory also has the sticky bit.
     volume=$(as_root 'stat -c "%A %g" /private /kubesup')
-    [[ $volume == drwxrw?rwx\ $group$'\n'drwxr-?r-x\ $group ]] || fail "unexpected modes of /private and /kubesup: $volume"
+    [[ $volume == drwxrw?rwx\ $group$'\n'drwxr-?r-[xt]\ $group ]] || fail "unexpected modes of /private and /kubesup: $volume"
     if [ "$layout" = component ]; then
       as_root 'grep -q " /kubesup/kubesup ro[, ]" /proc/1/mountinfo' || fail "the binary is not mounted read-only"
     fi
