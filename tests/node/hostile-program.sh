@@ -35,7 +35,8 @@ try 'mv "$root/svc" "$root/svc.old"'
 sweep() {
   # shellcheck disable=SC3043 # Both dash and BusyBox have `local`.
   local path="$1" entry
-  [ ! -L "$path" ] && [ "$path" != "$svc/var" ] || return 0
+  # var/ can be a link to another volume.
+  [ ! -L "$path" ] && [ ! "$path" -ef "$svc/var" ] || return 0
   if [ -f "$path" ]; then
     if (: >>"$path") 2>/dev/null; then echo "escaped: write $path"; fi
     [ "${path##*/}" != app.conf ] || found=$((found + 1))
