@@ -138,7 +138,7 @@ test_release() {
 test_alone() {
   local line restarts=0
   create 1 "${reload[@]}"
-  sed -i '\|kubesup.dev/rollout:|d' web/deployment.yaml
+  sed -i 's|kubesup.dev/rollout: .*|kubesup.dev/rollout: parallel|' web/deployment.yaml
   expect 0 "kubectl apply -k web && kubectl rollout status deployment/web"
   await "the first revision is stable" 90 "forwarded_get $(project_pods '{.metadata.name}') v1/status | grep 'stable.:{'"
   for line in "$large_check" "$large_program"; do
