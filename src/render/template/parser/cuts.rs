@@ -88,7 +88,7 @@ struct Trimming {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Line {
     Kept,
-    /// A tag was alone on its line, and no text has followed.
+    /// A tag was alone on its line, and the engine has not read a string since.
     Removed,
     /// The result depends on whether the engine reads a name such as `elsewhere` as a value.
     Unknown,
