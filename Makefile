@@ -149,7 +149,7 @@ soak: ## Run ten-minute tests, hundreds of rounds and larger models
 # The current time selects 20,000 seeds that no earlier run has used.
 simulate: SEEDS ?= $(shell date +%s00000..%s20000)
 simulate: ## Run the cluster simulation with new seeds [SEEDS=17] [SEEDS=0..5000]
-	TEST_SIMULATION_SEEDS=$(SEEDS) cargo test --locked --profile baseline --package kubesup-service --test simulation -- \
+	TEST_SIMULATION_SEEDS=$(SEEDS) cargo test --locked --profile baseline --package kubesup-simulation -- \
 	  --ignored --nocapture random::soak
 
 attack: tests := cargo test --locked --workspace --test black_box -- --include-ignored attack::

@@ -320,8 +320,9 @@ impl World {
             }) => {
                 container.sent_secret = container.mounted_secret;
                 let is_write = is_write(&request);
+                self.log.record_detail(self.now, index, &request);
                 assert!(
-                    container
+                    self.container(index)
                         .call
                         .replace((number, Call::Sent(request)))
                         .is_none()
@@ -357,6 +358,7 @@ impl World {
                     self.begin_shutdown(index);
                 }
                 self.log.events.extend(events);
+                self.log.record_detail(self.now, index, &snapshot.rollout);
                 return self
                     .log
                     .record(self.now, index, format_args!("    log: {}", line.text));

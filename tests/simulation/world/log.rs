@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use super::{Change, Edit};
@@ -13,6 +14,8 @@ use kubesup_service::announce::PodEvent;
 pub struct Log {
     /// `None` while the log is disabled.
     timeline: Option<String>,
+    /// The digest of the outputs that are too detailed for the timeline.
+    details: DefaultHasher,
     /// The Events of the rollout.
     pub events: Vec<PodEvent>,
     /// The number of steps after which a [replay](crate::replay) can interrupt.
@@ -70,6 +73,20 @@ impl Log {
             lines.splice(1000..lines.len() - 50, ["..."]);
         }
         lines.join("\n")
+    }
+
+    /// Returns a digest of the whole timeline, the rollout's requests and each Pod's status.
+    pub fn digest(&self) -> u64 {
+        let mut hasher = self.details.clone();
+        self.timeline.hash(&mut hasher);
+        hasher.finish()
+    }
+
+    /// Adds a Pod's output to the digest.
+    pub(super) fn record_detail(&mut self, now: Duration, pod: usize, detail: &dyn fmt::Debug) {
+        if self.is_enabled() {
+            (now, pod, format!("{detail:?}")).hash(&mut self.details);
+        }
     }
 
     pub(super) fn line(&mut self, now: Duration, text: fmt::Arguments<'_>) {

@@ -2,10 +2,14 @@
 //!
 //! CI runs fixed seeds. `make simulate` runs new seeds, or those in `TEST_SIMULATION_SEEDS`: one seed, such as `17`, or a
 //! range, such as `0..5000`. Each seed selects one schedule of each [`Size`].
+//!
+//! If `TEST_SIMULATION_RECORD` names a directory, each run also writes one line for each seed to a file in it. Two
+//! versions of kubesup behave the same in a schedule if its lines are equal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
+use std::path::Path;
 use std::time::Duration;
 
 use kubesup_rollout::MaxUnavailable::Count;
@@ -313,10 +317,11 @@ struct Outcome {
     seed: u64,
     violation: Option<Guarantee>,
     excuses: BTreeSet<Excuse>,
+    digest: u64,
 }
 
-fn outcome(size: Size, seed: u64) -> Outcome {
-    let result = std::panic::catch_unwind(|| simulate(size, seed, false));
+fn outcome(size: Size, seed: u64, has_timeline: bool) -> Outcome {
+    let result = std::panic::catch_unwind(|| simulate(size, seed, has_timeline));
     let (world, changes) = result.unwrap_or_else(|_| panic!("seed {seed} panics"));
     Outcome {
         changes,
@@ -324,7 +329,19 @@ fn outcome(size: Size, seed: u64) -> Outcome {
         seed,
         violation: world.violation(),
         excuses: world.excuses().clone(),
+        digest: world.log.digest(),
     }
+}
+
+/// Writes the digest and the result of each schedule.
+fn record(directory: &Path, size: Size, outcomes: &[Outcome]) {
+    let line = |it: &Outcome| {
+        let (seed, digest) = (it.seed, it.digest);
+        format!("{seed} {digest:016x} {:?} {:?}\n", it.violation, it.excuses)
+    };
+    let lines: Vec<_> = outcomes.iter().map(line).collect();
+    std::fs::create_dir_all(directory).unwrap();
+    std::fs::write(directory.join(format!("{size:?}")), lines.concat()).unwrap();
 }
 
 fn selected_seeds() -> Option<Range<u64>> {
@@ -437,7 +454,11 @@ impl fmt::Display for Report {
 fn run_schedules(size: Size, seeds: Range<u64>) -> Report {
     let seeds: Vec<_> = seeds.collect();
     assert!(!seeds.is_empty(), "TEST_SIMULATION_SEEDS selects no seed");
-    let mut outcomes = map_in_parallel(&seeds, |seed| outcome(size, *seed));
+    let directory = std::env::var_os("TEST_SIMULATION_RECORD");
+    let mut outcomes = map_in_parallel(&seeds, |seed| outcome(size, *seed, directory.is_some()));
+    if let Some(directory) = directory {
+        record(Path::new(&directory), size, &outcomes);
+    }
     outcomes.sort();
     let is_shown = |it: &&Outcome| it.violation.is_some() || outcomes.len() == 1;
     let timeline = outcomes.iter().find(is_shown).map(|Outcome { seed, .. }| {
