@@ -27,20 +27,21 @@ pub(super) struct AuditSchedule {
     next_at: Duration,
 }
 
-impl AuditSchedule {
-    /// Records the result of a poll, and returns whether to request an audit now.
-    pub(super) fn is_due(&mut self, summary: &Summary, now: Duration) -> bool {
-        // The old Pods of a release may run a version that writes no report.
-        let is_updating = matches!(summary.waiting, Some(Wait::Update(..)));
-        let expects_reports = summary.progress.is_some() && !is_updating;
-        let members = summary.members.iter();
-        let missing = members.filter(|it| expects_reports && it.available && it.row.is_none());
-        self.follow(missing.map(|it| it.id), now)
-    }
+/// Returns the available Pods of a large group that should have a report, and have none.
+pub(super) fn missing_reports(summary: &Summary) -> Vec<PodId> {
+    // The old Pods of a release may run a version that writes no report.
+    let is_updating = matches!(summary.waiting, Some(Wait::Update(..)));
+    let expects_reports = summary.progress.is_some() && !is_updating;
+    let members = summary.members.iter();
+    let missing = members.filter(|it| expects_reports && it.available && it.row.is_none());
+    missing.map(|it| it.id).collect()
+}
 
-    fn follow(&mut self, missing: impl Iterator<Item = PodId>, now: Duration) -> bool {
+impl AuditSchedule {
+    /// Records the [`missing_reports`] of a poll, and returns whether to request an audit now.
+    pub(super) fn is_due(&mut self, missing: &[PodId], now: Duration) -> bool {
         let since = |id| self.missing.get(&id).copied().unwrap_or(now);
-        self.missing = missing.map(|id| (id, since(id))).collect();
+        self.missing = missing.iter().map(|id| (*id, since(*id))).collect();
         let is_overdue = self.missing.values().any(|it| *it + AUDIT_DELAY <= now);
         if !is_overdue || now < self.next_at {
             return false;
@@ -60,7 +61,7 @@ mod tests {
         let mut schedule = AuditSchedule::default();
         let is_due = |second: &u64| {
             let id = PodId::long(&format!("{:016x}", missing(*second)));
-            schedule.follow([id].into_iter(), Duration::from_secs(*second))
+            schedule.is_due(&[id], Duration::from_secs(*second))
         };
         (0..1000).filter(is_due).collect()
     }

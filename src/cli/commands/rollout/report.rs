@@ -70,10 +70,10 @@ pub(super) struct Details {
 }
 
 /// A rejection that can end by itself.
-#[derive(PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct TemporaryRejection {
     pub(super) pod: String,
-    reason: String,
+    pub(super) reason: String,
 }
 
 impl TemporaryRejection {

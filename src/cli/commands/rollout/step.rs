@@ -7,7 +7,7 @@ use kubesup_rollout::{ConfigMapRevisionId, Wait};
 use kubesup_settings::printable;
 
 /// The next step of a rollout or a rollback. Displays as one line, which is not escaped.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
     /// The number of updated Pods shows no progress, so only the obstacle is reported.
     Waiting(Obstacle),
@@ -36,7 +36,7 @@ pub(super) enum Step {
 }
 
 /// A [`Wait`], together with the details that only the command reads.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Obstacle {
     /// The workload's status shows how far its rolling update is.
     RollingUpdate {
