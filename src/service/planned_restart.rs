@@ -116,7 +116,7 @@ struct WaveTiming {
 
 /// The progress of the waves since this member first needed the restart.
 #[derive(Debug, Clone, Copy)]
-struct Waves {
+struct WaveProgress {
     since: Duration,
     /// The number of waves that have begun.
     begun: u32,
@@ -124,9 +124,9 @@ struct Waves {
     next_at: Duration,
 }
 
-impl Waves {
-    fn new(now: Duration) -> Waves {
-        Waves {
+impl WaveProgress {
+    fn new(now: Duration) -> WaveProgress {
+        WaveProgress {
             since: now,
             begun: 0,
             next_at: now,
@@ -235,9 +235,9 @@ pub(super) struct RestartGate {
     leader_changed: bool,
     /// Whether the restart has asked the rollout for a slot.
     wants_slot: bool,
-    waves: Option<Waves>,
+    waves: Option<WaveProgress>,
     /// The waves of this member's previous restart, until the other members have had their turns.
-    previous_waves: Option<Waves>,
+    previous_waves: Option<WaveProgress>,
     /// The group, cached with its inputs because its cost depends on the number of members.
     group: Option<(Arc<ClusterState>, Option<Leader>, WavePosition)>,
     /// Why the restart cannot begin now.
@@ -431,7 +431,7 @@ impl RestartGate {
         let decision = if let Some(until) = self.follow_previous_waves(situation) {
             WaveDecision::Wait(until)
         } else {
-            let waves = self.waves.get_or_insert(Waves::new(situation.now));
+            let waves = self.waves.get_or_insert(WaveProgress::new(situation.now));
             waves.decide(group, situation.wave_timing(), situation.now)
         };
         let (line, text): (fn(&'static str) -> LogRecord, _) = match decision {
