@@ -444,15 +444,21 @@ fn stalled_undo_advises_revert_of_file() {
     ];
     let outcome = group.run_with(&server.kubeconfig(), &arguments);
     let revision = revision.as_str().expect("an ID");
-    for text in [
-        "rolling update: 1 of 1 new Pods created, 1 old Pod left",
-        &format!("last worked with revision {revision} of the ConfigMaps. Revert them too."),
-        LIVE_FILE_ADVICE,
-    ] {
-        assert_outcome(&outcome, 1, text);
-    }
-    assert!(
-        !outcome.log.contains("run kubectl rollout undo"),
+    let progress = "rolling update: 1 of 1 new Pods created, 1 old Pod left";
+    assert_outcome(&outcome, 1, progress);
+    // The update is itself an undo, so the message must not also suggest a return to the last release.
+    let lines = outcome.log.lines().filter(|it| !it.starts_with("Cause: "));
+    let cause = "The rolling update of deployment/demo failed on demo-0";
+    let advice = lines.skip_while(|it| !it.starts_with(cause)).skip(1);
+    assert_eq!(
+        advice.collect::<Vec<_>>(),
+        [
+            &format!(
+                "This Pod template last worked with revision {revision} of the ConfigMaps. Revert them too."
+            ),
+            LIVE_FILE_ADVICE,
+            "kubectl rollout undo restores a file only if you passed it to kubesup init with --template.",
+        ],
         "{outcome:?}"
     );
 }
