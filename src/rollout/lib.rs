@@ -20,6 +20,8 @@
 //! revision that it ran, or else the revision with which it first became healthy and available. A member is *down* if its program is
 //! not healthy or its endpoint is not available.
 //!
+//! `advance.rs` has the rules for the whole group. `member.rs` lists the modules with the rules for one member.
+//!
 //! 1. **The ConfigMaps are the source of truth.** Until a container has been healthy once, it follows the latest
 //!    revision without a slot, with the exceptions in rule 2. A member makes the latest revision the target after a
 //!    consistent read, so an old edit cannot replace a new edit.
@@ -119,6 +121,7 @@
 //! - `kubesup rollout retry` and `promote` call [`RolloutState::retry`] or [`RolloutState::promote`], and send
 //!   [`Patch::new`]. After a conflict, they read the state and start again.
 
+mod advance;
 mod blob;
 mod client;
 mod error;
@@ -159,8 +162,8 @@ pub use state::{
     RolloutPhase, RolloutState, Row, Slot, StableTemplate, Stage, StateError,
 };
 pub use summary::{
-    MAX_MEMBERS, MAX_SMALL_GROUP, MemberSummary, Peer, Problem, RECOVERY_STEPS, Summary, Verdict,
-    Wait,
+    MAX_ALWAYS_WATCHING, MAX_MEMBERS, MemberSummary, Peer, Problem, RECOVERY_STEPS, Summary,
+    Verdict, Wait,
 };
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 

@@ -2,24 +2,29 @@
 //!
 //! | Module | Decision |
 //! |---|---|
-//! | `fail` | Whether a revision has failed. |
-//! | `choose` | Which revision the service uses. |
+//! | `symptom` | Whether an error of the program counts against its revision. |
+//! | `fail` | Which errors the program has, and which revisions have failed. |
+//! | `start` | Which revision a new program starts with. |
+//! | `choose` | Which revision the service uses after that. |
 //! | `copies` | Which revision replaces a failed revision. |
 //! | `retry` | When a failed revision gets another attempt. |
 //! | `turn` | Whether the group's stage lets this member change its revision. |
 //! | `slot` | When the member takes, keeps and frees its slot, and when it needs none. |
 //! | `secrets` | Whether a Secret must wait for a rolling update, or has harmed the group. |
-//! | `stable` | When the target becomes stable. |
+//! | `observe` | What the member knows when it [advances](crate::advance) a small group. |
 //! | `reconnection` | When the other members can report again after an outage of the API server. |
 //! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
-//! | `large` | What the other modules see of a large group, and how the member reports to it. |
+//! | `others` | What the member knows about the other members, in a small or a large group. |
+//! | `large` | How the member reports to a large group. |
 
 mod choose;
 mod copies;
 mod fail;
 mod large;
+mod observe;
+mod others;
 mod plan;
 mod reconnection;
 mod report;
@@ -27,8 +32,9 @@ mod requests;
 mod retry;
 mod secrets;
 mod slot;
-mod stable;
+mod start;
 mod state;
+mod symptom;
 mod timer;
 mod turn;
 
@@ -37,6 +43,7 @@ use std::time::Duration;
 use self::choose::Decision;
 use self::copies::Copies;
 use self::large::Large;
+use self::others::Others;
 use self::reconnection::Reconnection;
 pub use self::reconnection::{MAX_RECONNECT_DELAY, RECONNECT_DELAY_FACTOR};
 use self::retry::Retries;
@@ -47,6 +54,7 @@ use self::state::{
 };
 use self::timer::{is_due, track};
 pub(crate) use self::turn::RELEASE_DELAY;
+use crate::advance::{LastWindow, Pods};
 use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
@@ -70,7 +78,8 @@ pub struct Member {
     config: MemberConfig,
     local: Local,
     roster: Roster,
-    /// Whether the roster comes from a watch of the EndpointSlices, which only a small group has.
+    /// Whether the roster comes from a watch of the EndpointSlices, which only a small group has. Otherwise, it has only
+    /// this Pod.
     has_peers: bool,
     large: Large,
     /// `None` until the first report.
@@ -102,6 +111,7 @@ pub struct Member {
     /// Whether a promotion has failed with the current revision and Secrets, and no member has been promoted since.
     has_failed_promotion: bool,
     since: Since,
+    last_window: LastWindow,
 }
 
 /// The times at which conditions that still hold began.
@@ -117,8 +127,6 @@ struct Since {
     left_behind: Option<Duration>,
     /// The program works as the leader, with the attempted revision.
     promoted: Option<Duration>,
-    /// Every available member has this target.
-    spread: Option<(ConfigMapRevisionId, Duration)>,
 }
 
 impl Member {
@@ -162,6 +170,7 @@ impl Member {
             needs_restart: None,
             has_failed_promotion: false,
             since: Since::default(),
+            last_window: LastWindow::Closed,
         }
     }
 
@@ -286,11 +295,16 @@ impl Member {
         })
     }
 
-    /// Returns the last known state of the group, unless it describes other ConfigMaps. In a large group, the rows of
-    /// the other members are only examples.
+    /// Returns the last known state of the group, unless it describes other ConfigMaps. In a large group, it has only
+    /// this member's row.
     pub fn group(&self) -> Option<&Group> {
         let group = self.large.view().or(self.client.state().group.as_ref());
         group.filter(|group| group.config_maps == self.config.config_maps)
+    }
+
+    /// Returns the phase of the group's target.
+    pub fn phase(&self) -> Option<RolloutPhase> {
+        self.others().map(Others::phase)
     }
 
     /// Returns whether the planned restart in [`Local::wants_restart`] may begin.
@@ -459,7 +473,8 @@ impl Member {
         let is_leading = self.local.promotion == Some(Promotion::Promoted)
             && self.state.attempt().is_some_and(Attempt::has_worked);
         track(&mut self.since.promoted, is_leading, now);
-        self.has_failed_promotion &= !self.has_promoted_peer() && !self.has_led_for_window(now);
+        self.has_failed_promotion &= !self.others().is_some_and(Others::has_verified_leader)
+            && !self.has_led_for_window(now);
         self.track_replacement(now);
         self.track_slot(now);
         let is_left_behind = self.state.returning() == Some(ReturnRestart::WithSlot)
@@ -673,12 +688,6 @@ impl Member {
         self.group()?.rows.get(&self.config.id)
     }
 
-    fn other_rows<'a>(&self, group: &'a Group) -> impl Iterator<Item = &'a Row> {
-        let rows = group.rows.iter();
-        rows.filter(|(id, _)| **id != self.config.id)
-            .map(|(_, row)| row)
-    }
-
     /// Returns this member's row if the member may use its slot.
     fn slot(&self) -> Option<&Row> {
         if self.has_released() {
@@ -745,26 +754,25 @@ impl Member {
 
     /// Returns whether another member of the newest Pod template is available without the target.
     fn has_working_peer(&self) -> bool {
-        let Some(group) = self.group() else {
-            return false;
-        };
-        group.rows.iter().any(|(id, row)| {
-            *id != self.config.id
-                && self.roster.is_available(*id)
-                && row.revision != group.target
-                && self.is_newest(row.template)
+        self.group().is_some_and(|group| {
+            (self.others_in(group))
+                .any_available(|it| it.revision != group.target && self.is_newest(it.template))
         })
     }
 
     /// Returns whether another member is available, and its program has worked with the revision of this member.
     fn has_repaired_peer(&self) -> bool {
-        let mut rows = self.group().into_iter().flat_map(|group| &group.rows);
-        rows.any(|(id, row)| {
-            *id != self.config.id
-                && self.roster.is_available(*id)
-                && Some(row.revision) == self.attempted()
-                && matches!(row.outcome, Outcome::Applied | Outcome::Signaled)
+        self.others().is_some_and(|others| {
+            others.any_available(|it| {
+                Some(it.revision) == self.attempted()
+                    && matches!(it.outcome, Outcome::Applied | Outcome::Signaled)
+            })
         })
+    }
+
+    /// Returns whether any Pod of the group is available, including this one.
+    fn has_available_pod(&self) -> bool {
+        (self.others()).is_some_and(|it| self.is_available() || it.has_available_pod())
     }
 
     /// Returns whether a Pod with this [`Row::template`] has the newest template. Outside an update, all Pods have it.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::advance::Pods;
 use crate::{ConfigMapRevisionId, Group, Peer, PodId, Row, Slot, Stage};
 
 /// How long health failures are still ignored after another member's restart.
@@ -23,6 +24,16 @@ pub struct Roster {
     recovers_at: Option<Duration>,
 }
 
+impl Pods for Roster {
+    fn is_available(&self, id: PodId) -> bool {
+        self.get(id).is_some_and(Peer::is_available)
+    }
+
+    fn uses_slot(&self, _: PodId, row: &Row) -> bool {
+        row.slot.is_some()
+    }
+}
+
 impl Roster {
     pub fn peers(&self) -> &[Peer] {
         &self.peers
@@ -33,8 +44,8 @@ impl Roster {
         self.peers.get(index.ok()?)
     }
 
-    pub fn is_available(&self, id: PodId) -> bool {
-        self.get(id).is_some_and(Peer::is_available)
+    pub fn named(&self, name: &str) -> Option<&Peer> {
+        self.peers.iter().find(|peer| peer.name == name)
     }
 
     /// Returns the number of Pods that are not terminating.

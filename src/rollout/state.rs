@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::id::Digest;
+use crate::large::Example;
 use crate::{
     Cause, ConfigMapRevision, ConfigMapRevisionId, Evidence, MAX_STORED_BYTES, Peer, PodId,
     RolloutSettings, STATE_ANNOTATION, SecretsId, SizeLimit, TemplateHash, TemplateId,
@@ -95,6 +96,18 @@ pub struct Group {
 pub struct Context {
     template: Option<TemplateHash>,
     secrets: SecretsId,
+}
+
+impl Context {
+    /// Returns the context of the members, if they all have the same.
+    pub(crate) fn common(members: impl Iterator<Item = Example>) -> Option<Context> {
+        let mut contexts = members.map(|it| Context {
+            template: it.template_hash,
+            secrets: it.secrets,
+        });
+        let first = contexts.next()?;
+        contexts.all(|context| context == first).then_some(first)
+    }
 }
 
 /// The two identities of the stable revision's Pod template.
@@ -531,19 +544,17 @@ impl Group {
 
     /// Returns the Pod template and the Secrets, if all members have the same.
     pub(crate) fn context(&self) -> Option<Context> {
-        let mut contexts = self.rows.values().map(|row| Context {
-            template: row.template_hash,
-            secrets: row.secrets,
-        });
-        let first = contexts.next()?;
-        contexts.all(|context| context == first).then_some(first)
+        Context::common(self.rows.values().map(Example::of))
     }
 
     /// Returns whether the target restores the previous stable revision, with the same Pod template and Secrets.
     pub(crate) fn is_revert(&self) -> bool {
-        self.previous.is_some_and(|(revision, context)| {
-            revision == self.target && Some(context) == self.context()
-        })
+        self.is_revert_in(self.context())
+    }
+
+    /// Returns whether the target restores the previous stable revision, if all members have this context.
+    pub(crate) fn is_revert_in(&self, context: Option<Context>) -> bool {
+        context.is_some_and(|it| self.previous == Some((self.target, it)))
     }
 
     /// Returns the stable revision with which Pods of this template last worked, if the state still records it.
@@ -584,75 +595,6 @@ impl Group {
     pub fn is_failure_disputed(&self) -> bool {
         let disputes = |row: &Row| row.disputes_failure && row.revision == self.target;
         self.failure().is_some() && self.rows.values().any(disputes)
-    }
-
-    /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after
-    /// it observed this state.
-    pub fn propose(
-        &mut self,
-        latest: ConfigMapRevisionId,
-        is_available: impl Fn(PodId) -> bool,
-    ) -> bool {
-        if self.target == latest {
-            return false;
-        }
-        // If the new edit fails, the members must not also undo an edit that all of them already run.
-        if self.is_proven(self.target)
-            && latest != self.stable
-            && self.common_revision() == Some(self.target)
-            && self.has_evidence(self.target)
-            && !self.lacks_leader(self.target, is_available)
-        {
-            self.set_stable(self.target);
-        }
-        // A canary that still has the previous edit also tries this one, so that no second Pod has an unproven edit.
-        let canary = self.canary.filter(|canary| {
-            let row = self.rows.get(&canary.pod);
-            !canary.was_down && row.is_some_and(|row| !row.is_fallback)
-        });
-        (self.target, self.is_release) = (latest, false);
-        self.warnings.clear();
-        self.begin();
-        self.canary = canary;
-        true
-    }
-
-    /// Begins a new attempt to roll out the target.
-    pub(crate) fn begin(&mut self) {
-        self.canary = None;
-        self.stage = if self.target == self.stable {
-            Stage::Proven
-        } else {
-            Stage::Canary
-        };
-    }
-
-    /// Records the Pod template of an update that has ended. Returns whether a failed target gets another attempt.
-    pub(crate) fn adopt_template(
-        &mut self,
-        template: TemplateId,
-        latest: Option<ConfigMapRevisionId>,
-    ) -> bool {
-        let previous = self.template.replace(template);
-        if previous.is_none_or(|it| it == template) {
-            return false;
-        }
-        self.released_revision = latest;
-        if self.stage == Stage::Promoted {
-            return false;
-        }
-        let had_failed = self.failure().is_some();
-        self.begin();
-        had_failed
-    }
-
-    /// Records that the target belongs to a new Pod template, if no member has tried it with the previous one.
-    pub(crate) fn record_release(&mut self, workload: &Workload) {
-        let is_new_template = self.workload.as_ref() == Some(&workload.reference)
-            && (self.stable_template).is_some_and(|it| it.id != workload.template);
-        if is_new_template && self.stage == Stage::Canary && self.canary.is_none() {
-            self.is_release = true;
-        }
     }
 
     /// Returns the copy of the stable revision and records its size, if it is not stored yet and fits.
@@ -703,16 +645,6 @@ impl Group {
         let mut rows = self.rows.values();
         rows.all(|row| row.revision == revision && row.slot.is_none())
             .then_some(revision)
-    }
-
-    /// Makes `revision` stable.
-    pub(crate) fn set_stable(&mut self, revision: ConfigMapRevisionId) {
-        if self.stable != revision {
-            self.previous = self.stable_context.take().map(|it| (self.stable, it));
-            (self.stable, self.stored_size) = (revision, None);
-        }
-        self.is_release &= revision != self.target;
-        self.mark_as_fallback(revision);
     }
 
     /// Records that the members that run `revision` can no longer fail it, and return to it from later edits.

@@ -19,7 +19,7 @@ pub const MAX_MEMBERS: usize = 200;
 
 /// The size of the largest group whose members always watch the state. Its rollout causes about 16 MB of traffic.
 /// In a larger group, a member can read the state instead, with up to two seconds between reads.
-pub const MAX_SMALL_GROUP: usize = 50;
+pub const MAX_ALWAYS_WATCHING: usize = 50;
 
 /// The location of the steps that remove a forged rollout state.
 pub const RECOVERY_STEPS: &str =

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubesup_rollout::{MAX_SMALL_GROUP, PodId, Row};
+use kubesup_rollout::{MAX_ALWAYS_WATCHING, PodId, Row};
 use tokio::time::Instant;
 
 /// The number of rows that can change within [`WINDOW`] while the state counts as quiet.
@@ -36,7 +36,7 @@ impl Activity {
             let changed = rows
                 .iter()
                 .filter(|(id, row)| previous.get(id) != Some(row));
-            let is_high = rows.len() > MAX_SMALL_GROUP && changed.count() > MAX_QUIET_ROWS;
+            let is_high = rows.len() > MAX_ALWAYS_WATCHING && changed.count() > MAX_QUIET_ROWS;
             if !is_high && now < *start + WINDOW {
                 return;
             }

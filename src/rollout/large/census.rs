@@ -8,7 +8,8 @@ use kubesup_settings::backoff::exponential;
 
 use super::survey::Reports;
 use super::{Access, Report};
-use crate::{Group, Peer, PodId, Slot};
+use crate::advance::Pods;
+use crate::{ConfigMapRevisionId, Peer, PodId, Row, Slot};
 
 /// How long the planner waits for the report of an available Pod, or for the endpoint of a Pod that has reported.
 /// A running member repairs its report much sooner after an audit.
@@ -93,24 +94,24 @@ impl Entry {
     }
 
     /// Returns whether the member's report names the target.
-    pub fn has_target(&self, group: &Group) -> bool {
+    pub fn has_target(&self, target: ConfigMapRevisionId) -> bool {
         let row = self.report.as_ref().map(|report| report.row);
-        row.is_some_and(|row| row.revision == group.target)
+        row.is_some_and(|row| row.revision == target)
     }
 
     /// Returns whether the member has passed a stability window with the target, and is still available.
-    pub fn is_verified(&self, group: &Group) -> bool {
+    pub fn is_verified(&self, target: ConfigMapRevisionId) -> bool {
         let is_verified = self.report.as_ref().is_some_and(|it| it.is_verified);
-        is_verified && self.has_target(group) && self.is_available()
+        is_verified && self.has_target(target) && self.is_available()
     }
 
     /// Returns whether the member has received the target in place, and can still fail it.
     ///
     /// A terminating Pod removes its report, unless it is disconnected. Its eviction therefore does not end its test.
-    pub fn tests_target(&self, group: &Group) -> bool {
+    pub fn tests_target(&self, target: ConfigMapRevisionId) -> bool {
         let row = self.report.as_ref().map(|report| report.row);
         row.is_some_and(|row| row.exit_fails || row.slot.is_some())
-            && self.has_target(group)
+            && self.has_target(target)
             && self.presence != Presence::Unlisted
     }
 
@@ -208,8 +209,14 @@ impl Census {
     pub fn any(&self, matches: impl Fn(&Entry) -> bool) -> bool {
         self.entries().any(matches)
     }
+}
 
-    pub fn is_available(&self, id: PodId) -> bool {
+impl Pods for Census {
+    fn is_available(&self, id: PodId) -> bool {
         self.get(id).is_some_and(Entry::is_available)
+    }
+
+    fn uses_slot(&self, id: PodId, _: &Row) -> bool {
+        self.get(id).is_some_and(Entry::is_busy)
     }
 }

@@ -5,18 +5,21 @@
 //!
 //! | Module | Decision |
 //! |---|---|
-//! | `stage` | The target, its stage and the stable revision. |
+//! | `observe` | What the planner knows when it [advances](crate::advance) the group. |
+//! | `trial` | Whether the target has passed its trial, and which member is the canary. |
 //! | `wave` | The members of the next wave. |
 //! | This file | When to survey, close a wave, audit the reports, clean up, shrink the group and resign. |
 
-mod stage;
+mod observe;
+mod trial;
 mod wave;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use self::stage::{LastWindow, Trial};
+use self::observe::{observe, working_rows};
+use self::trial::{Trial, follow_canary};
 use self::wave::Scheduler;
 use super::census::{Census, Entry, Presence};
 use super::survey::{self, Reports};
@@ -24,6 +27,7 @@ use super::waves::SHORT_LEASE;
 use super::{
     Example, Mark, Overview, PlannerRole, Progress, Report, ShardPatch, Survey, Wave, Waves,
 };
+use crate::advance::{LastWindow, Pods, advance, record_stable_context};
 use crate::client::StateWrite;
 use crate::member::RELEASE_DELAY;
 use crate::summary::annotated_phase;
@@ -131,7 +135,7 @@ pub struct Planner {
     activity: Option<(Activity, Duration)>,
     /// The target, and when this planner first observed it.
     target: Option<(ConfigMapRevisionId, Duration)>,
-    last_window: Option<LastWindow>,
+    last_window: LastWindow,
     offer: Option<Offer>,
     audited_at: Option<Duration>,
     /// When the planner last found work.
@@ -204,7 +208,12 @@ impl Planner {
             is_harmed: group.stage != Stage::Promoted && group.rows.values().any(is_broken),
             now,
         };
-        let events = stage::advance(&mut group, &situation, host, &mut self.last_window);
+        let seen = observe(&group, &situation, host);
+        // No planner may have run since the context last changed, and the next edit needs it for a revert.
+        record_stable_context(&mut group, &seen);
+        let events = advance(&mut group, &seen, &mut self.last_window, |group| {
+            follow_canary(group, &situation);
+        });
         situation.is_edit_due &= group.target == stored.target;
         let store = group.store_copy(host.copies.iter().copied());
 
@@ -251,7 +260,7 @@ impl Planner {
             waiting: self.census.count(is_waiting),
             verified: group
                 .is_in_trial()
-                .then(|| Trial::new(group, &self.census).verified),
+                .then(|| Trial::new(group.target, &self.census).verified),
         };
         self.activity.take_if(|(previous, _)| *previous != activity);
         self.activity.get_or_insert((activity, now));
@@ -378,9 +387,10 @@ impl Planner {
         let is_held = group.is_undone(situation.workload) && !situation.is_updating();
         let is_rolling_out = if group.stage == Stage::Promoted {
             // A promoted edit ends only if it works on some member, which then claims the role.
-            (stage::working_rows(group, situation.census, group.target).next()).is_some()
+            working_rows(group, situation.census).any(|row| row.revision == group.target)
         } else {
-            (group.phase() == RolloutPhase::Progressing && !is_held) || self.last_window.is_some()
+            (group.phase() == RolloutPhase::Progressing && !is_held)
+                || self.last_window != LastWindow::Closed
         };
         // A paused update can last forever. Its next Pod asks for a planner.
         let is_releasing = match situation.workload.update {
@@ -467,10 +477,7 @@ fn reports_or_rows(
 
 fn overview(group: &Group, situation: &Situation<'_>, host: &Host<'_>) -> Overview {
     let census = situation.census;
-    let working = group.rows.iter().filter(|(id, row)| {
-        census.is_available(**id) && matches!(row.outcome, Outcome::Applied | Outcome::Signaled)
-    });
-    let examples: BTreeSet<_> = working.map(|(_, row)| Example::of(row)).collect();
+    let examples: BTreeSet<_> = working_rows(group, census).map(Example::of).collect();
     let phase = match annotated_phase(&RolloutState::new(Some(group.clone()))) {
         Some(phase) if phase == RolloutPhase::Failed || !census.any(Entry::is_awaited) => phase,
         _ => RolloutPhase::Progressing,

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::Digest;
 use crate::{
-    CheckResult, ConfigMapRevisionId, Group, Load, Outcome, PodId, RolloutPhase, RolloutSettings,
-    RolloutState, Row, SecretsId, Stage, TemplateHash, TemplateId, Workload,
+    ConfigMapRevisionId, Group, Outcome, PodId, RolloutPhase, RolloutState, Row, SecretsId, Stage,
+    TemplateHash, TemplateId, Workload,
 };
 
 /// The content of the [waves annotation](crate::WAVES_ANNOTATION).
@@ -134,11 +134,11 @@ pub struct Overview {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Example {
-    revision: ConfigMapRevisionId,
-    outcome: Outcome,
-    secrets: SecretsId,
-    template: Option<TemplateId>,
-    template_hash: Option<TemplateHash>,
+    pub revision: ConfigMapRevisionId,
+    pub outcome: Outcome,
+    pub secrets: SecretsId,
+    pub template: Option<TemplateId>,
+    pub template_hash: Option<TemplateHash>,
 }
 
 impl Example {
@@ -149,28 +149,6 @@ impl Example {
             secrets: row.secrets,
             template: row.template,
             template_hash: row.template_hash,
-        }
-    }
-
-    /// Returns the row of an idle member of this kind.
-    pub fn row(self, settings: RolloutSettings) -> Row {
-        Row {
-            revision: self.revision,
-            slot: None,
-            drain: None,
-            outcome: self.outcome,
-            evidence: None,
-            is_unchanged: false,
-            check: CheckResult::Passed,
-            secrets: self.secrets,
-            load: Load::Loaded,
-            role: None,
-            is_fallback: false,
-            disputes_failure: false,
-            exit_fails: false,
-            template: self.template,
-            template_hash: self.template_hash,
-            settings,
         }
     }
 }

@@ -3,16 +3,11 @@
 use std::time::Duration;
 
 use super::slot::Need;
+use super::start::{self, Start};
 use super::{Attempt, ContainerHistory, Member, MemberState, ReturnRestart};
-use crate::client::Watch;
 use crate::{
     AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Group, MemberHealth,
-    Stage,
 };
-
-/// How long the first start waits for the workload, which shows whether the latest revision belongs to this Pod.
-/// The watch of the workload starts together with the watch of the state.
-const WORKLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The reason for a change of the revision, which determines the next state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,12 +70,10 @@ impl Member {
         now: Duration,
     ) -> Option<(Choice, &ConfigMapRevision)> {
         match &self.state {
-            // An offline start has already used the cache.
-            MemberState::Waiting if !self.is_alone() && self.local.written.is_some() => {
-                return Some((Choice::Follow, self.local.written.as_ref()?));
-            }
             // 1 and 2: a container starts with the latest or the stable revision.
-            MemberState::Waiting if self.local.written.is_none() => return self.start(now),
+            MemberState::Waiting if !self.is_alone() || self.local.written.is_none() => {
+                return self.start(now);
+            }
             // 6: the member that fails an edit returns to its previous files without a slot.
             _ if has_failed => return Some((Choice::Return, self.fallback(self.attempted()?)?)),
             // 7: a retry lasts until it fails, or is no longer needed.
@@ -264,101 +257,15 @@ impl Member {
 
     /// The part of [`Member::choose`] for a container that has not been healthy yet.
     fn start(&self, now: Duration) -> Option<(Choice, &ConfigMapRevision)> {
-        if self.is_alone() {
-            // Without a failure, the latest revision is granted.
-            let ((failed, _), own) = (self.recorded_failure()?, self.own_copy()?);
-            if self.failed_start == Some(own.id()) && self.latest() == Some(failed) {
-                return Some((Choice::Retry, self.local.latest.as_ref()?));
-            }
-            return Some((Choice::Follow, own));
-        }
-        let latest = self.latest().or(self.attempted())?;
-        let is_live = *self.client.watch() == Watch::Live;
-        let is_edit = self.group().is_some_and(|group| group.stable != latest);
-        let awaits_workload = self.owner.is_none() && now < self.workload_timeout_at();
-        if self.is_uninformed() || (is_live && is_edit && awaits_workload) {
-            return None;
-        }
-        if self.starts_with_stable(latest)
-            && let Some(stable) = self.fallback(latest)
-        {
-            return Some((Choice::Follow, stable));
-        }
-        if is_live && self.awaits_stored_copy() && self.client.error().is_none() {
-            return None;
-        }
-        let is_retry = self.has_failed(latest)
-            && self.failed_start.is_some()
-            && self.group().is_some()
-            && !self.has_working_peer();
-        let choice = if is_retry {
-            Choice::Retry
-        } else {
-            Choice::Follow
-        };
-        Some((choice, self.local.latest.as_ref()?))
-    }
-
-    /// Returns when the first start stops waiting for the workload.
-    pub(super) fn workload_timeout_at(&self) -> Duration {
-        self.since.latest + WORKLOAD_TIMEOUT
-    }
-
-    /// Returns whether a container that has not been healthy yet uses the stable revision instead of the latest.
-    fn starts_with_stable(&self, latest: ConfigMapRevisionId) -> bool {
-        let Some(group) = self.group().filter(|group| group.stable != latest) else {
-            return self.has_failed(latest);
-        };
-        let is_failed = group.target == latest && group.failure().is_some();
-        // A Pod of a new template must fail with a bad edit, so that its release fails. That no longer applies after the
-        // update, if the edit has passed its canary or has arrived later.
-        let has_update_ended = self
-            .workload()
-            .is_some_and(|it| group.template == Some(it.template));
-        let is_later_edit = group.released_revision.is_some_and(|it| it != latest);
-        let has_choice = is_failed
-            || (has_update_ended && (group.is_proven(latest) || is_later_edit))
-            || self.stable_template().is_some()
-            || self.own_copy().is_some();
-        match self.failed_start {
-            Some(exited) if has_choice && exited == latest => true,
-            Some(exited) if has_choice && (exited == group.stable || self.has_copy_of(exited)) => {
-                false
-            }
-            _ => self.has_failed(latest) || self.is_premature(group, latest),
-        }
-    }
-
-    /// Returns whether the latest revision belongs to another Pod template, or has yet to pass a working canary.
-    fn is_premature(&self, group: &Group, latest: ConfigMapRevisionId) -> bool {
-        let is_target = group.target == latest;
-        if self.attempted() == Some(latest)
-            || self.has_copy_of(latest)
-            || (is_target && group.stage == Stage::Promoted)
-        {
-            return false;
-        }
-        let Some(template) = self.stable_template() else {
-            return self.own_copy().is_some() && !self.is_newest(self.template);
-        };
-        if self.workload().is_some_and(|it| it.template != template) || self.is_undone() {
-            return true;
-        }
-        if is_target && group.stage != Stage::Canary {
-            return false;
-        }
-        let is_running =
-            |id| id != self.config.id && self.roster.get(id).is_some_and(|peer| !peer.terminating);
-        let has_canary = group
-            .canary
-            .is_some_and(|it| !it.was_down && is_running(it.pod));
-        // In a group whose containers keep exiting, no canary will begin.
-        let mut rows = group.rows.iter();
-        let expects_canary = !self.has_restarted
-            && rows.any(|(id, row)| {
-                is_running(*id) && self.roster.is_available(*id) && row.revision != latest
-            });
-        self.usable_group().is_some() && (has_canary || expects_canary)
+        let (facts, latest) = (self.start_facts(now), self.local.latest.as_ref());
+        Some(match start::decide(&facts) {
+            Start::Wait(_) | Start::Any => return None,
+            Start::Cached => (Choice::Follow, self.local.written.as_ref()?),
+            Start::Latest(_) => (Choice::Follow, latest?),
+            Start::Fallback(_) if self.is_alone() => (Choice::Follow, self.own_copy()?),
+            Start::Fallback(_) => (Choice::Follow, self.fallback(facts.wanted()?)?),
+            Start::Retry => (Choice::Retry, latest?),
+        })
     }
 
     /// Returns the revision that this member should have: the latest revision, unless it has failed.
@@ -369,35 +276,12 @@ impl Member {
         }
     }
 
-    /// Returns whether the revision is an edit that has passed on no member, and this container has no files yet.
-    fn is_first_to_validate(&self, revision: ConfigMapRevisionId) -> bool {
-        self.local.written.is_none()
-            && self.group().is_some_and(|group| {
-                let has_passed = group.target == revision
-                    && !matches!(group.stage, Stage::Canary | Stage::Failed(_));
-                group.stable != revision && !has_passed
-            })
-    }
-
     /// See [`Grant::before_edit`](crate::Grant::before_edit).
     pub(super) fn before_edit(&self) -> Option<&ConfigMapRevision> {
-        let edit = self
-            .attempted()
-            .filter(|it| self.is_first_to_validate(*it))?;
+        let edit = self.attempted()?;
+        if self.local.written.is_some() || !start::is_unvalidated(self.group()?, edit) {
+            return None;
+        }
         self.fallback(edit)
-    }
-
-    /// Returns whether this member needs the stored copy of the stable revision, and has not read it yet.
-    pub(super) fn awaits_stored_copy(&self) -> bool {
-        let (Some(group), Some(latest)) = (self.group(), self.latest().or(self.attempted())) else {
-            return false;
-        };
-        let is_needed = self.has_failed(latest)
-            || self.is_first_to_validate(latest)
-            || (self.history == ContainerHistory::New && self.starts_with_stable(latest));
-        is_needed
-            && group.stored_size.is_some()
-            && self.client.stored().is_none()
-            && self.fallback(latest).is_none()
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Attempt, ContainerHistory, Member, Readiness};
+use crate::advance::Pods;
 use crate::{
     AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Evidence, Scope, Stage,
 };
@@ -56,7 +57,7 @@ impl Copies {
         matches!(&self.own, OwnCopy::Stable(own) if own.id() == revision)
     }
 
-    fn reloaded(&self) -> Option<&ConfigMapRevision> {
+    pub fn reloaded(&self) -> Option<&ConfigMapRevision> {
         self.reloaded.as_ref().map(ReloadedCopy::revision)
     }
 

@@ -1,13 +1,14 @@
-//! Decides whether an error of the program counts against its revision.
+//! Finds the symptoms of the program, and fails its revision if [`symptom::judge`] says that one counts.
 //!
 //! A killed container cannot decide. During an attempt, the member therefore records whether an exit counts, in its row
 //! or its [`Handover`](crate::Handover), and the next container acts on that record.
 
 use std::time::Duration;
 
+use super::symptom::{self, Exposure, Facts, Judgment};
 use super::timer::is_due;
 use super::{Attempt, ContainerHistory, Member, MemberState, PodMilestone, PriorHealth, Readiness};
-use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, Group, MemberHealth, Stage};
+use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, MemberHealth, Stage};
 
 /// The maximum number of characters in the reason for a failure.
 /// Every write sends the state to every member.
@@ -34,56 +35,70 @@ impl Member {
             };
             self.remember(revision, cause, &reason);
         }
+        let Some(revision) = self.attempted() else {
+            return false;
+        };
         // Every member gets this error together, and its program still works, so each returns with a slot.
-        if let Some((revision, reason)) = self.bind_error() {
+        if let Some(reason) = self.bind_error(revision, now) {
             self.remember(revision, Cause::Rejected, &reason);
         }
-        if self.prevents_start() {
-            self.failed_start = self.attempted();
+        if let Some(cause) = self.cause()
+            && symptom::prevents_start(cause, &self.symptom_facts(revision, now))
+        {
+            self.failed_start = Some(revision);
         }
         // The failure of a revision that the member retries is already recorded.
-        if self.state.is_retrying() && self.latest() == self.attempted() {
+        if self.state.is_retrying() && self.latest() == Some(revision) {
             let is_overdue = is_due(self.retry_at(), now);
             return self.cause().is_some() || (is_overdue && self.ready_since().is_none());
         }
-        let (Some(revision), Some((cause, reason))) = (self.attempted(), self.symptom(now)) else {
+        let Some((cause, reason)) = self.symptom(now) else {
             return false;
         };
-        let reason = reason.to_owned();
-        if self.cannot_fail(revision) {
-            return false;
+        match symptom::judge(cause, &self.symptom_facts(revision, now)) {
+            Judgment::Fails(_) => {
+                let reason = reason.to_owned();
+                self.remember(revision, cause, &reason);
+                true
+            }
+            Judgment::Ignored(_) => false,
         }
-        // The edit may belong to another Pod template, unless the program worked until it received the edit.
-        let is_open = self.is_alone()
-            || (self.group().is_some_and(|it| it.can_fail(revision))
-                && !self.is_workload_updating());
-        // The program works with its previous files.
-        let keeps_old_files = matches!(cause, Cause::Rejected | Cause::Reload)
-            && self.local.health == MemberHealth::Healthy;
-        let counts = match &self.state {
-            MemberState::Waiting | MemberState::Returning { .. } | MemberState::Retrying(_) => {
-                false
-            }
-            MemberState::Starting(_) | MemberState::Steady(_) => is_open && keeps_old_files,
-            MemberState::Trying { .. } if self.is_witness() => {
-                self.has_failed(revision) || !self.may_lack_quorum(cause)
-            }
-            // The program did not work before either, and the edit can be a part of the fix.
-            MemberState::Trying { attempt, .. } => {
-                let is_overdue = is_due(self.verdict_at(), now);
-                let is_conclusive = match cause {
-                    Cause::Rejected => true,
-                    Cause::Exit if attempt.prior_health == PriorHealth::Unready => true,
-                    Cause::Exit | Cause::Reload if self.is_alone() => true,
-                    _ => is_overdue && self.group().is_none_or(|it| self.is_untested(it)),
-                };
-                is_open && (keeps_old_files || is_conclusive)
-            }
-        };
-        if counts {
-            self.remember(revision, cause, &reason);
+    }
+
+    /// Returns the facts for the attempted revision.
+    fn symptom_facts(&self, revision: ConfigMapRevisionId, now: Duration) -> Facts<'_> {
+        Facts {
+            pod: self.config.id,
+            is_alone: self.is_alone(),
+            revision,
+            exposure: self.exposure(),
+            is_latest: self.latest() == Some(revision),
+            is_written: self.written() == Some(revision),
+            is_copy: self.has_copy_of(revision),
+            can_return: self.can_return_from(revision),
+            has_failed: self.has_failed(revision),
+            is_overdue: is_due(self.verdict_at(), now),
+            history: self.history,
+            is_healthy: self.local.health == MemberHealth::Healthy,
+            group: self.group(),
+            is_updating: self.is_workload_updating(),
+            has_restarting_peer: self.roster.has_restart(),
+            has_working_peer: self.has_working_peer(),
+            has_available_pod: self.has_available_pod(),
         }
-        counts
+    }
+
+    fn exposure(&self) -> Exposure {
+        match &self.state {
+            MemberState::Waiting | MemberState::Starting(_) | MemberState::Steady(_) => {
+                Exposure::Untested
+            }
+            MemberState::Trying { attempt, .. } if attempt.has_worked() => {
+                Exposure::InPlace(PriorHealth::Working)
+            }
+            MemberState::Trying { attempt, .. } => Exposure::InPlace(attempt.prior_health),
+            MemberState::Returning { .. } | MemberState::Retrying(_) => Exposure::Recovery,
+        }
     }
 
     /// Returns when an error counts even though the program has not worked before or with the attempted revision.
@@ -130,14 +145,16 @@ impl Member {
         }
     }
 
-    /// Returns an edit that this member can still fail, and the error of a bind that is invalid with it.
+    /// Returns the error of a bind that is invalid with the attempted revision, if this member can still fail that.
     ///
     /// No new Pod could start with that edit, which may have passed its check only because the bind was empty.
-    fn bind_error(&self) -> Option<(ConfigMapRevisionId, String)> {
-        let (revision, rejection) = (self.attempted()?, self.local.rejection.as_ref()?);
+    fn bind_error(&self, revision: ConfigMapRevisionId, now: Duration) -> Option<String> {
+        let rejection = self.local.rejection.as_ref()?;
         let is_invalid = self.local.rejects_bind && self.written() == Some(revision);
-        let counts = is_invalid && self.can_fail_target() && !self.cannot_fail(revision);
-        counts.then(|| (revision, rejection.reason.clone()))
+        let counts = is_invalid
+            && self.can_fail_target()
+            && symptom::immunity(&self.symptom_facts(revision, now)).is_none();
+        counts.then(|| rejection.reason.clone())
     }
 
     /// Returns when a Pod that is not ready with the attempted revision has failed.
@@ -170,46 +187,9 @@ impl Member {
             && self.history < ContainerHistory::StayedReady
     }
 
-    /// Returns whether the error makes a new container start with the other revision. That proves nothing for the group.
-    fn prevents_start(&self) -> bool {
-        let (ContainerHistory::New, Some(cause)) = (self.history, self.cause()) else {
-            return false;
-        };
-        // Only an exit counts against the stable revision. Any other error may be an outage that affects both.
-        let is_latest = self.attempted() == self.latest();
-        // The programs that work with an unconfirmed edit have started with another revision.
-        let is_only_reloaded = self
-            .group()
-            .is_some_and(|it| it.stage == Stage::Unconfirmed)
-            && self.roster.available() > 0;
-        match cause {
-            Cause::Exit => true,
-            Cause::Rejected => is_latest,
-            Cause::Health => is_latest && (self.has_working_peer() || is_only_reloaded),
-            Cause::Reload => false,
-        }
-    }
-
-    /// Returns whether no error counts against the revision.
-    fn cannot_fail(&self, revision: ConfigMapRevisionId) -> bool {
-        if self.is_alone() {
-            // A newer edit can have replaced the revision on disk.
-            return !self.can_return_from(revision) || self.written() != Some(revision);
-        }
-        let is_final = |group: &Group| {
-            matches!(group.stage, Stage::Promoted | Stage::Unconfirmed) && group.target == revision
-        };
-        self.has_copy_of(revision) || self.group().is_some_and(is_final)
-    }
-
     /// Returns whether the program worked before or after it received the attempted revision in place.
     pub(super) fn is_witness(&self) -> bool {
-        match &self.state {
-            MemberState::Trying { attempt, .. } => {
-                attempt.prior_health == PriorHealth::Working || attempt.has_worked()
-            }
-            _ => false,
-        }
+        self.exposure() == Exposure::InPlace(PriorHealth::Working)
     }
 
     /// Returns whether an error of this member's program would fail the group's target.
@@ -218,23 +198,13 @@ impl Member {
         self.is_witness() && both.is_some_and(|(group, revision)| group.can_fail(revision))
     }
 
-    /// Returns whether no other member that worked before is testing the target.
-    fn is_untested(&self, group: &Group) -> bool {
-        group.stage == Stage::Canary
-            && (self.is_canary(group) || group.canary.is_none_or(|it| it.was_down))
-    }
-
-    /// Returns whether another member's restart can explain the error.
-    fn may_lack_quorum(&self, cause: Cause) -> bool {
-        cause == Cause::Health && self.roster.has_restart()
-    }
-
     /// Returns whether this member may yet fail the target: its program has begun to report a warning, or its health
     /// failure is ignored only because another member is restarting.
     pub(super) fn is_suspect(&self) -> bool {
         let has_worked = self.state.attempt().is_some_and(Attempt::has_worked);
         let warns = has_worked && self.progress() == Some(&AttemptProgress::Pending);
-        self.can_fail_target() && (warns || self.cause().is_some_and(|it| self.may_lack_quorum(it)))
+        let is_excused = |cause| symptom::may_lack_quorum(cause, self.roster.has_restart());
+        self.can_fail_target() && (warns || self.cause().is_some_and(is_excused))
     }
 
     /// Returns the failure that retries refer to: that of the group's target, or that of a member that is alone.

@@ -1,7 +1,7 @@
 //! Connects a member to a [large group](crate::large).
 //!
-//! The member's rules read the group, its peers and its workload. A member of a large group watches none of those in
-//! full, so this file gives the rules a *view*: its own row and readiness, and the planner's overview of everything else.
+//! A member of a large group watches neither its peers nor, for long, its workload. This file derives its own row, its
+//! readiness and the workload from other sources. [`Others`](super::others::Others) answers for the other members.
 //!
 //! | Module | Decision |
 //! |---|---|
@@ -19,10 +19,10 @@ use self::requests::Pacer;
 use self::role::Concern;
 use super::Member;
 use crate::client::{StateWrite, Watch};
-use crate::large::{Planner, PlannerRole, Reporter};
+use crate::large::{Access, Planner, PlannerRole, Reporter};
 use crate::{
-    Cause, ErrorKind, Group, MemberConfig, Owner, Peer, PodId, RolloutError, RolloutState, Stage,
-    Update, Watches, Waves, Workload, WorkloadRef,
+    Cause, ErrorKind, Group, MemberConfig, Owner, Peer, RolloutError, RolloutState, Update,
+    Watches, Waves, Workload, WorkloadRef,
 };
 
 /// The state that a member needs in a large group, or in a group that is about to become large.
@@ -32,7 +32,7 @@ pub struct Large {
     pacer: Pacer,
     /// The error of the reporter's last request.
     error: Option<RolloutError>,
-    /// The group as the member's rules see it. `None` while the group is small.
+    /// The stored group, with the row from this member's report. `None` while the group is small.
     view: Option<Group>,
     workload: WorkloadWatch,
     /// The last value of the planner's role, and when the member first observed it.
@@ -93,6 +93,11 @@ impl Large {
         self.view.as_ref()
     }
 
+    /// Returns the access of the wave from which the member has its slot.
+    pub fn access(&self) -> Option<Access> {
+        self.reporter.access()
+    }
+
     pub fn error(&self) -> Option<&RolloutError> {
         self.error.as_ref()
     }
@@ -103,20 +108,6 @@ impl Large {
 
     pub fn is_planner(&self) -> bool {
         self.term.is_some()
-    }
-}
-
-/// Returns the ID of the example with this index. No UID begins with `#`.
-fn example_id(index: usize) -> PodId {
-    PodId::of(&format!("#{index}"))
-}
-
-fn peer(id: PodId, serving: bool) -> Peer {
-    Peer {
-        name: String::new(),
-        id,
-        serving,
-        terminating: false,
     }
 }
 
@@ -167,7 +158,7 @@ impl Member {
     /// Returns whether the member must not use the slot in its row.
     pub(super) fn has_released(&self) -> bool {
         if self.is_large() {
-            self.large.reporter.access().is_none()
+            self.large.access().is_none()
         } else {
             self.client.has_released()
         }
@@ -189,21 +180,22 @@ impl Member {
         self.has_peers &= !self.is_large();
         self.large.view = self.view();
         if !self.has_peers && !self.is_alone() {
-            self.roster.set_peers(self.example_peers());
+            self.roster.set_peers(vec![Peer {
+                name: self.config.name.clone(),
+                id: self.config.id,
+                serving: self.local.is_ready,
+                terminating: self.local.terminating,
+            }]);
         }
         self.follow_workload();
         self.follow_role(now);
     }
 
     fn view(&self) -> Option<Group> {
-        let (stored, waves) = self.client.state().large()?;
+        let (stored, _) = self.client.state().large()?;
         let (me, long_id) = (self.config.id, self.config.long_id);
         let mut group = stored.clone();
-        // The rows that the small group has left serve as examples too.
-        for (index, example) in waves.overview.examples.iter().enumerate() {
-            (group.rows).insert(example_id(index), example.row(self.config.settings));
-        }
-        group.rows.retain(|id, row| *id == me || row.slot.is_none());
+        group.rows.retain(|id, _| *id == me);
         if let Some(report) = self.large.reporter.confirmed() {
             group.rows.insert(me, report.row);
         }
@@ -213,37 +205,7 @@ impl Member {
         if let Some((pod, _)) = group.rejection.as_mut().filter(|(pod, _)| *pod == long_id) {
             *pod = me;
         }
-        // The planner decides whether a Secret has harmed the group, so the floor is either always met or never met.
-        group.secret_floor = match (&group.stage, waves.overview.is_harmed) {
-            (Stage::Promoted, _) => None,
-            (_, true) => Some(usize::MAX),
-            (_, false) => Some(0),
-        };
         Some(group)
-    }
-
-    /// Returns this Pod, and a peer for each example and for each Pod that the state names.
-    fn example_peers(&self) -> Vec<Peer> {
-        let me = self.config.id;
-        let mut peers = vec![Peer {
-            name: self.config.name.clone(),
-            terminating: self.local.terminating,
-            ..peer(me, self.local.is_ready)
-        }];
-        if let Some(group) = &self.large.view {
-            let others = group.rows.keys().filter(|id| **id != me);
-            peers.extend(others.map(|id| peer(*id, true)));
-            let canary = group.canary.filter(|it| it.pod != me);
-            peers.extend(canary.map(|it| peer(it.pod, !it.was_down)));
-            // Only the Pod on which the target has failed decides whether a Secret may have fixed the cause.
-            if let Some(failure) = group.failure().filter(|it| it.pod != self.config.name) {
-                peers.push(Peer {
-                    name: failure.pod.clone(),
-                    ..peer(PodId::of("#failed"), false)
-                });
-            }
-        }
-        peers
     }
 
     /// Starts or stops the member's own watch, and chooses between its result and the overview.
@@ -347,6 +309,14 @@ impl Member {
             && self.has_copy_of(revision)
         {
             self.interrupted = None;
+        }
+    }
+
+    /// Returns the approximate number of members. A new Pod may not have read its workload yet.
+    fn group_size(&self) -> usize {
+        match (self.workload(), self.waves()) {
+            (None, Some(waves)) => waves.overview.workload.replicas,
+            _ => self.desired_replicas(),
         }
     }
 

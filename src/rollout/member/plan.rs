@@ -7,6 +7,7 @@ use super::slot::{SlotDecision, Take};
 use super::timer::is_due;
 use super::turn::Turn;
 use super::{Attempt, ContainerHistory, Member, PriorHealth};
+use crate::advance;
 use crate::client::StateWrite;
 use crate::{Canary, Cause, ConfigMapRevisionId, Event, Group, Outcome, RolloutState, Row, Stage};
 
@@ -33,9 +34,9 @@ impl Member {
         if let Some(group) = &mut group
             && group.config_maps == self.config.config_maps
         {
-            self.record_failure(group, &mut events);
+            events.extend(self.record_failure(group));
             if is_member {
-                self.advance(group, &mut events, now);
+                events.extend(self.advance(group, now));
                 let attempted = self.attempt_spec().map(|it| &it.config_maps);
                 store = group.store_copy(attempted.into_iter().chain(self.own_copy()));
             }
@@ -64,9 +65,8 @@ impl Member {
             let is_gone = self.client.fresh_pods().is_some_and(|it| !it.contains(id));
             !(is_terminating || is_gone || (*id == me && is_leaving))
         });
-        group.canary.take_if(|it| !group.rows.contains_key(&it.pod));
-        if group.canary.is_none() && group.stage == Stage::Repairing {
-            group.stage = Stage::Canary;
+        if !(group.canary).is_some_and(|it| group.rows.contains_key(&it.pod)) {
+            group.remove_canary();
         }
     }
 
@@ -95,126 +95,36 @@ impl Member {
         })
     }
 
-    pub(super) fn record_failure(&self, group: &mut Group, events: &mut Vec<Event>) {
-        let Some((revision, failure)) = &self.failed else {
-            return;
-        };
-        if group.can_fail(*revision) {
-            events.push(Event::Failed(group.target, failure.clone()));
-            group.stage = Stage::Failed(failure.clone());
-            group.previous.take_if(|(previous, _)| previous == revision);
-        }
+    /// Records this member's failure, and returns its event.
+    pub(super) fn record_failure(&self, group: &mut Group) -> Option<Event> {
+        let (revision, failure) = self.failed.as_ref()?;
+        advance::record_failure(group, *revision, failure)
     }
 
-    /// Applies the changes that only a listed, running member makes.
-    fn advance(&self, group: &mut Group, events: &mut Vec<Event>, now: Duration) {
+    /// Applies the changes that only a listed, running member makes, and returns their events.
+    fn advance(&self, group: &mut Group, now: Duration) -> Vec<Event> {
         // Each write goes to every member, so more Pods join an oversized group only to roll back.
         if self.is_oversized() && self.row().is_none() && !self.needs_rollback(group) {
-            return;
+            return Vec::new();
         }
-        let (stable, was_unconfirmed) = (group.stable, group.stage == Stage::Unconfirmed);
-        let mut has_begun = self.follow_template(group);
-        has_begun |= self.retry_after_fix(group);
-        if let Some(latest) = self.latest()
-            && self.client.fresh_revision() == Some(latest)
-        {
-            has_begun |= group.propose(latest, |id| self.roster.is_available(id));
-        }
-        // The template that belongs to the edit may not have arrived before then.
-        if let Some(workload) = self.workload()
-            && self.edit_due_at() <= now
-        {
-            group.record_release(workload);
-        }
-        self.skip_canary(group, now);
-        self.report_result(group, now);
-        self.update_row(group, now);
-        self.update_floor(group);
-        self.record_rejection(group);
-        self.record_warnings(group);
-        self.record_secret_names(group);
-        self.complete(group, now);
-        self.record_stable_template(group);
-        self.record_stable_context(group);
-        if group.stage == Stage::Unconfirmed && !was_unconfirmed {
-            events.push(Event::Unconfirmed(group.target));
-        }
-        if group.stable != stable {
-            events.push(Event::Complete(group.stable));
-        }
-        if has_begun && group.target != group.stable {
-            events.push(Event::Started(group.target));
-        }
-    }
-
-    /// Records the workload. Returns whether a failed target gets another attempt, because the template has changed.
-    fn follow_template(&self, group: &mut Group) -> bool {
-        let Some(workload) = self.workload() else {
-            return false;
-        };
-        // Members of different workloads must not overwrite each other.
-        let recorded = group.workload.as_ref();
-        if recorded.is_some_and(|it| *it != workload.reference) && group.rows.len() > 1 {
-            return false;
-        }
-        group.workload = Some(workload.reference.clone());
-        // A Pod that is still starting would follow the failed target as soon as the failure is lifted.
-        let is_starting =
-            self.ready_since().is_none() || self.roster.available() < workload.replicas;
-        if self.is_workload_updating() || (is_starting && group.failure().is_some()) {
-            return false;
-        }
-        group.adopt_template(workload.template, self.latest())
-    }
-
-    /// Lets all members take a revert. The delay of an edit also lets them report a Secret of the same release.
-    fn skip_canary(&self, group: &mut Group, now: Duration) {
-        let is_due = self.latest() == Some(group.target)
-            && self.is_edit_due(now)
-            && !self.is_workload_updating();
-        if group.stage == Stage::Canary && is_due && group.is_revert() {
-            (group.stage, group.canary) = (Stage::Proven, None);
-        }
-    }
-
-    /// Records that the target works on this member.
-    pub(super) fn report_result(&self, group: &mut Group, now: Duration) {
-        let Some(attempt) = self.state.attempt() else {
-            return;
-        };
-        if attempt.revision() != group.target || self.ready_since().is_none() {
-            return;
-        }
-        let has_passed = self.has_passed_window(now);
-        let is_repaired = attempt.prior_health.is_down() && self.is_canary(group);
-        match group.stage {
-            Stage::Canary | Stage::Repairing if has_passed && !self.is_workload_updating() => {
-                (group.stage, group.canary) = (Stage::Proven, None);
+        let (seen, mut last_window) = (self.observe(group, now), self.last_window);
+        advance::advance(group, &seen, &mut last_window, |group| {
+            if let Some(success) = self.success(group, now) {
+                advance::record_repair(group, self.config.id, success);
             }
-            Stage::Canary if is_repaired => group.stage = Stage::Repairing,
-            // The canary recovered between its claim and the edit, so no other member needs to replace it.
-            Stage::Canary if self.is_canary(group) => {
-                group.canary = Some(Canary {
-                    pod: self.config.id,
-                    was_down: false,
-                });
-            }
-            Stage::Failed(_) if self.state.is_retrying() => {
-                group.stage = Stage::Repairing;
-                group.canary = Some(Canary {
-                    pod: self.config.id,
-                    was_down: true,
-                });
-            }
-            _ => {}
-        }
+            self.update_row(group, now);
+            self.update_floor(group);
+            self.record_rejection(group);
+            self.record_warnings(group);
+            self.record_secret_names(group);
+        })
     }
 
     /// Joins the group, and takes, keeps or frees this member's slot.
     fn update_row(&self, group: &mut Group, now: Duration) {
         let me = self.config.id;
         let (facts, turn) = (self.facts_for_write(group), self.turn(group, now));
-        let decision = self.disruption.decide(&facts, &self.room(group), turn, now);
+        let decision = self.disruption.decide(&facts, self.room(group), turn, now);
         let takes_turn = matches!(decision, SlotDecision::Take(_, Take::Revision(_)));
         // A member joins when it has been healthy, or for a retry.
         let joins =
@@ -231,10 +141,7 @@ impl Member {
         }
         // The canary has withdrawn the edit, or has returned from a previous one.
         if row.is_fallback && group.failure().is_none() && self.is_canary(group) {
-            group.canary = None;
-            if group.stage == Stage::Repairing {
-                group.stage = Stage::Canary;
-            }
+            group.remove_canary();
         }
     }
 

@@ -23,9 +23,8 @@ impl Member {
         }
         let (reported, mut results) = self.local.results?;
         results.has_failed_start = self.failed_start == Some(revision);
-        results.is_revert = self
-            .group()
-            .is_some_and(|it| it.target == revision && it.is_revert());
+        results.is_revert = (self.group())
+            .is_some_and(|it| it.target == revision && self.others_in(it).is_revert());
         (reported == revision).then(|| results.evidence())
     }
 
@@ -187,15 +186,5 @@ impl Member {
             row.role == Some(Role::FailedLeader) && Some(row.revision) == self.attempted()
         });
         self.has_failed_promotion && failed.count() >= FAILED_PROMOTIONS
-    }
-
-    /// Returns whether another available member is the verified leader.
-    pub(super) fn has_promoted_peer(&self) -> bool {
-        let mut rows = self.group().into_iter().flat_map(|group| &group.rows);
-        rows.any(|(id, row)| {
-            row.role == Some(Role::VerifiedLeader)
-                && *id != self.config.id
-                && self.roster.is_available(*id)
-        })
     }
 }

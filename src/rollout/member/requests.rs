@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Member;
 use crate::client::Urgency;
-use crate::{MAX_SMALL_GROUP, Peer, Request, Row, Stage};
+use crate::{MAX_ALWAYS_WATCHING, Peer, Request, Row, Stage};
 
 /// The delay between the writes of members with consecutive ranks.
 /// A write usually reaches the other members' watches within this time.
@@ -15,7 +15,7 @@ const RANK_DELAY: Duration = Duration::from_millis(100);
 const LEADER_DELAY: Duration = Duration::from_secs(1);
 
 /// Replaces [`LEADER_DELAY`] in a group whose members may read the state periodically. It allows for two reads.
-const LARGE_GROUP_LEADER_DELAY: Duration = Duration::from_secs(5);
+const POLLING_LEADER_DELAY: Duration = Duration::from_secs(5);
 
 impl Member {
     /// Returns the request to send now.
@@ -25,14 +25,14 @@ impl Member {
         }
         let (reads, write, urgency) = if self.has_peers {
             let write = self.plan(now).or_else(|| self.enlarge(now));
-            (self.needed_reads(), write, self.urgency())
+            (self.needed_reads(now), write, self.urgency())
         } else {
             if self.is_report_current(now) {
                 self.track_concerns();
             }
             let (write, urgency) = self.plan_without_peers(now).unzip();
             let urgency = urgency.unwrap_or(Urgency::After(Duration::ZERO));
-            (self.reads_without_peers(), write, urgency)
+            (self.reads_without_peers(now), write, urgency)
         };
         let request = (self.client).schedule(self.config.id, reads, write, urgency, now);
         if let Some(Request::Write(_)) = request {
@@ -73,8 +73,8 @@ impl Member {
             peer.is_available() && theirs.map(progress) == row.map(progress)
         };
         let mut delay = RANK_DELAY * self.rank(is_rival);
-        let leader_delay = if self.roster.peers().len() > MAX_SMALL_GROUP {
-            LARGE_GROUP_LEADER_DELAY
+        let leader_delay = if self.roster.peers().len() > MAX_ALWAYS_WATCHING {
+            POLLING_LEADER_DELAY
         } else {
             LEADER_DELAY
         };
@@ -96,7 +96,7 @@ impl Member {
         !own.is_fallback && rows.filter(|row| row.revision == own.revision).count() == 1
     }
 
-    fn needed_reads(&self) -> Vec<Request> {
+    fn needed_reads(&self, now: Duration) -> Vec<Request> {
         let mut reads = Vec::new();
         let Some(group) = &self.client.state().group else {
             return reads;
@@ -104,7 +104,7 @@ impl Member {
         if self.local.terminating {
             return reads;
         }
-        if self.awaits_stored_copy() {
+        if self.awaits_stored_copy(now) {
             reads.push(Request::StoredCopy(group.stable));
         }
         if self.group().is_some() && self.latest().is_some_and(|latest| latest != group.target) {

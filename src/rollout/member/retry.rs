@@ -99,12 +99,10 @@ impl Member {
     ///
     /// A fix for a lost quorum works only once a majority has it. Single retries go first, because they risk less.
     pub(super) fn may_join_retry(&self, group: &Group, now: Duration) -> bool {
-        let retrying = self
-            .other_rows(group)
-            .filter(|row| row.revision == group.target);
+        let retrying = self.others_in(group).with_target();
         is_due(self.join_retry_at(), now)
-            && self.roster.available() == 0
-            && (1..=self.desired_replicas() / 2).contains(&retrying.count())
+            && !self.has_available_pod()
+            && retrying.is_some_and(|it| (1..=self.desired_replicas() / 2).contains(&it))
     }
 
     /// Returns when this member has waited for the retry of another member for as long as its slot can last.
@@ -181,33 +179,20 @@ impl Member {
             && matches!(self.local.load, Load::Loaded | Load::Unconfirmed)
     }
 
-    /// Lifts the group's failure if a Secret or the endpoints may have fixed its cause. Returns whether it did.
-    pub(super) fn retry_after_fix(&self, group: &mut Group) -> bool {
+    /// Returns whether a Secret or the endpoints may have fixed the cause of the group's failure.
+    pub(super) fn may_be_fixed(&self, group: &Group) -> bool {
         let Some(failure) = group.failure() else {
             return false;
         };
-        // The kubelet updates each Pod at another time, and one change must cause only one retry.
-        let peers = self.roster.peers();
-        let is_responsible = if peers.iter().any(|peer| peer.name == failure.pod) {
-            failure.pod == self.config.name
-        } else {
-            peers.iter().all(|peer| peer.name <= self.config.name)
-        };
+        let others = self.others_in(group);
         // The Secret that has broken a Pod may have been the only cause. That Pod's container can be down, so any
         // member decides when it reports the next Secret. A Secret that the Pod has already reported is no fix.
         let is_reported = |row: &Row| row.secrets == self.local.secrets_id;
-        let failed_pod = peers.iter().find(|peer| peer.name == failure.pod);
-        let failed_row = failed_pod.and_then(|peer| group.rows.get(&peer.id));
         let replaces_harmful_secret = self.is_below_floor(group)
             && self.row().is_some_and(|row| !is_reported(row))
-            && !failed_row.is_some_and(is_reported);
-        let may_be_fixed = replaces_harmful_secret
-            || (is_responsible && self.may_be_fixed_by_secret())
-            || (failure.cause == Cause::Rejected && self.ends_rejection(group));
-        if !may_be_fixed {
-            return false;
-        }
-        group.begin();
-        true
+            && !others.row_of(&failure.pod).is_some_and(is_reported);
+        replaces_harmful_secret
+            || (others.is_responsible_for(failure) && self.may_be_fixed_by_secret())
+            || (failure.cause == Cause::Rejected && self.ends_rejection(group))
     }
 }

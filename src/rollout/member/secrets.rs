@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::Member;
+use super::slot::facts::SecretFloor;
 use super::timer::is_due;
 use crate::{Group, Local, SecretProgress, TemplateId, Update};
 
@@ -110,7 +111,7 @@ impl Member {
 
     /// Returns whether fewer Pods work than before a member loaded a Secret.
     pub(super) fn is_below_floor(&self, group: &Group) -> bool {
-        group.is_below_floor(self.roster.peers(), self.desired_replicas())
+        self.floor(group) == SecretFloor::Missed
     }
 
     /// Records how many Pods work when this member begins to load a Secret, and removes that number after a recovery.

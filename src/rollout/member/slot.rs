@@ -22,7 +22,7 @@
 //! |---|---|
 //! | down | The program is not healthy, or the Pod is not available. |
 //! | window, timeout | `stability-window` and `rollout-timeout`. Their defaults are 30 seconds and 5 minutes. |
-//! | `room.has_slot()` | Fewer other members hold a slot than the budget, `rollout-max-unavailable`, allows. |
+//! | `room.has_slot` | Fewer other members hold a slot than the budget, `rollout-max-unavailable`, allows. |
 //! | `room.can_spare()` | At most the budget is unavailable if this member restarts, or this member is down anyway. |
 //! | suspect | The program shows a sign of an error that would fail the edit, but that is not conclusive yet. |
 //! | released | The member has sent a write that frees its slot, so it must not use the slot that it still observes. |
@@ -210,7 +210,7 @@ impl Disruption {
     pub fn decide(
         &self,
         facts: &Facts,
-        room: &Room,
+        room: Room,
         turn: Option<Turn>,
         now: Duration,
     ) -> SlotDecision {
@@ -227,7 +227,7 @@ impl Disruption {
     fn take(
         &self,
         facts: &Facts,
-        room: &Room,
+        room: Room,
         turn: Option<Turn>,
         now: Duration,
     ) -> Option<(Slot, Take)> {
@@ -251,20 +251,20 @@ impl Disruption {
         if is_returning(facts, now) || facts.is_suspect {
             return Some((Slot::Reload, Take::Recovery));
         }
-        if self.awaits_secret_slot(facts) && is_due(self.secrets_due_at(), now) && room.has_slot() {
+        if self.awaits_secret_slot(facts) && is_due(self.secrets_due_at(), now) && room.has_slot {
             return Some((Slot::Reload, Take::Secrets));
         }
         None
     }
 
-    fn may_take_restart(&self, facts: &Facts, room: &Room, now: Duration) -> bool {
+    fn may_take_restart(&self, facts: &Facts, room: Room, now: Duration) -> bool {
         // The reload has turned out to need a restart. A member that is ready and loads a Secret has disrupted nothing
         // yet, so its restart is treated as a new one.
         let is_undisturbed =
             facts.secrets == SecretProgress::Loading && facts.ready_since.is_some();
         if facts.slot == Some(Slot::Reload)
             && !is_undisturbed
-            && room.has_restart_slot()
+            && room.has_restart_slot
             && room.can_spare(facts)
         {
             return true;
@@ -276,7 +276,7 @@ impl Disruption {
         let is_safe = facts.is_down() || (room.can_spare(facts) && !room.is_updating);
         // A member that has loaded a Secret keeps its slot while it waits for this member to become available.
         let is_awaited = facts.is_down() && facts.floor != SecretFloor::None;
-        let has_room = room.has_slot() || (is_awaited && room.has_restart_slot());
+        let has_room = room.has_slot || (is_awaited && room.has_restart_slot);
         if is_safe && has_room {
             return true;
         }
@@ -285,7 +285,7 @@ impl Disruption {
         let can_wait = !facts.is_written
             && facts.secrets == SecretProgress::Settled
             && !facts.could_lead_with_failed_edit;
-        !can_wait && is_due(self.wait_ends_at(facts), now) && room.other_slots == 0
+        !can_wait && is_due(self.wait_ends_at(facts), now) && room.is_empty
     }
 
     /// Decides about the slot that the member holds. The first rule that applies decides.
@@ -361,13 +361,13 @@ impl Disruption {
 }
 
 /// Returns the slot with which the member may change to the revision of its turn.
-fn slot_for_revision(turn: Turn, facts: &Facts, room: &Room) -> Option<Slot> {
+fn slot_for_revision(turn: Turn, facts: &Facts, room: Room) -> Option<Slot> {
     let revision = match turn {
         // The slot can exceed the budget, because another holder may be waiting for the stable revision to work.
         Turn::Retry { .. } => return Some(Slot::Restart),
         Turn::Change { revision, .. } => revision,
     };
-    if !room.has_slot() {
+    if !room.has_slot {
         return None;
     }
     // A restart that has begun continues, so the other members must still count it.

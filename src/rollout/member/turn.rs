@@ -87,12 +87,8 @@ impl Member {
 
     /// The part of [`Member::turn`] for rule 7: one member retries a failed edit, and others join it later.
     fn retry_turn(&self, group: &Group, now: Duration) -> Option<Turn> {
-        let has_other_canary = group.canary.is_some_and(|other| {
-            let row = group.rows.get(&other.pod);
-            other.pod != self.config.id
-                && !self.roster.is_available(other.pod)
-                && row.is_some_and(|row| self.is_newest(row.template))
-        });
+        let canary = self.others_in(group).unavailable_canary();
+        let has_other_canary = canary.is_some_and(|row| self.is_newest(row.template));
         if has_other_canary && !self.may_join_retry(group, now) {
             return None;
         }
@@ -130,7 +126,8 @@ impl Member {
         let Some(next) = self.latest_or_fallback().map(ConfigMapRevision::id) else {
             return false;
         };
-        let is_revert = next == group.stable || (next == group.target && group.is_revert());
+        let is_revert =
+            next == group.stable || (next == group.target && self.others_in(group).is_revert());
         self.attempted() != Some(next) && (self.is_return(next) || is_revert)
     }
 }

@@ -85,11 +85,9 @@ pub struct Fixture {
     rejects_writes: bool,
 }
 
-/// Returns a Pod whose container has not started. Its two peers work with the stable revision `A`, and the group has
-/// one slot.
-pub fn new_pod() -> Fixture {
-    let stable = Revision::A.content();
-    let workload = Workload {
+/// Returns a workload with three Pods of the template `OLD`.
+pub fn workload() -> Workload {
+    Workload {
         reference: WorkloadRef {
             kind: WorkloadKind::Deployment,
             name: "web".into(),
@@ -99,8 +97,13 @@ pub fn new_pod() -> Fixture {
         min_ready: Duration::ZERO,
         updated_replicas: None,
         update: None,
-    };
-    let group = Group {
+    }
+}
+
+/// Returns a group without members, in which `A` is stable with that workload.
+pub fn stable_group() -> Group {
+    let (stable, workload) = (Revision::A.content(), workload());
+    Group {
         workload: Some(workload.reference.clone()),
         template: Some(workload.template),
         config_maps: vec!["web".into()],
@@ -122,29 +125,70 @@ pub fn new_pod() -> Fixture {
         rejection: None,
         warnings: Vec::new(),
         rows: [].into(),
-    };
+    }
+}
+
+/// Returns the row of a member that works with `A`.
+pub fn stable_row() -> Row {
+    Row {
+        revision: Revision::A.id(),
+        slot: None,
+        drain: None,
+        outcome: Outcome::Applied,
+        evidence: Some(Evidence::Tested),
+        is_unchanged: false,
+        check: CheckResult::Passed,
+        secrets: SecretsId::default(),
+        load: Load::Loaded,
+        role: None,
+        is_fallback: true,
+        disputes_failure: false,
+        exit_fails: false,
+        template: Some(TemplateId::of(OLD)),
+        template_hash: Some(TemplateHash::of(OLD)),
+        settings: SETTINGS,
+    }
+}
+
+/// Returns the configuration of `ME`.
+pub fn member_config() -> MemberConfig {
+    MemberConfig {
+        id: PodId::of(ME),
+        long_id: PodId::long(ME),
+        name: ME.into(),
+        config_maps: vec!["web".into()],
+        settings: SETTINGS,
+        template_hash: Some(TemplateHash::of(OLD)),
+        scope: Scope::Group,
+    }
+}
+
+/// Returns a failure on this Pod.
+pub fn failure(pod: &str, cause: Cause) -> Failure {
+    Failure {
+        pod: pod.into(),
+        reason: "error".into(),
+        cause,
+    }
+}
+
+/// Returns a Pod whose container has not started. Its two peers work with the stable revision `A`, and the group has
+/// one slot.
+pub fn new_pod() -> Fixture {
     let fixture = Fixture {
         member: None,
-        config: MemberConfig {
-            id: PodId::of(ME),
-            long_id: PodId::long(ME),
-            name: ME.into(),
-            config_maps: group.config_maps.clone(),
-            settings: SETTINGS,
-            template_hash: Some(TemplateHash::of(OLD)),
-            scope: Scope::Group,
-        },
+        config: member_config(),
         now: Duration::ZERO,
         events: Vec::new(),
         local: Local {
-            latest: Some(stable),
+            latest: Some(Revision::A.content()),
             load: Load::Loaded,
             ..Local::default()
         },
         peers: Vec::new(),
-        workload,
+        workload: workload(),
         config_maps: Revision::A,
-        state: RolloutState::new(Some(group)),
+        state: RolloutState::new(Some(stable_group())),
         version: 0,
         is_state_missing: false,
         rejects_writes: false,
@@ -421,26 +465,8 @@ impl Fixture {
 
     /// Another Pod works with the stable revision `A`.
     pub fn joins(self, pod: &str) -> Self {
-        let row = Row {
-            revision: Revision::A.id(),
-            slot: None,
-            drain: None,
-            outcome: Outcome::Applied,
-            evidence: Some(Evidence::Tested),
-            is_unchanged: false,
-            check: CheckResult::Passed,
-            secrets: SecretsId::default(),
-            load: Load::Loaded,
-            role: None,
-            is_fallback: true,
-            disputes_failure: false,
-            exit_fails: false,
-            template: Some(TemplateId::of(OLD)),
-            template_hash: Some(TemplateHash::of(OLD)),
-            settings: SETTINGS,
-        };
         self.ready(pod)
-            .group(|it| it.rows.extend([(PodId::of(pod), row)]))
+            .group(|it| it.rows.extend([(PodId::of(pod), stable_row())]))
     }
 
     /// Another Pod has an edit. It has no evidence for it, and no copy of it.
@@ -466,8 +492,7 @@ impl Fixture {
 
     /// The last edit fails on another Pod.
     pub fn fails_on(self, pod: &str, cause: Cause) -> Self {
-        let (pod, reason) = (pod.into(), "error".into());
-        self.stage(Stage::Failed(Failure { pod, reason, cause }))
+        self.stage(Stage::Failed(failure(pod, cause)))
     }
 
     /// Another Pod becomes the canary for the last edit. It was down if it is unready now.

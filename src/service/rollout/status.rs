@@ -206,7 +206,7 @@ impl Rollout {
             desired.is_some_and(|it| !writes_shared_events(config.long_id, it));
         let listed = summary.members.len().min(kubesup_rollout::MAX_MEMBERS);
         status.body = RolloutBody {
-            phase: group.map(|group| group.phase().into()),
+            phase: member.phase().map(Into::into),
             revision: attempted.map(|it| it.to_string()),
             latest: latest.map(|it| it.to_string()),
             target: group.map(|group| group.target.to_string()),

@@ -1,7 +1,7 @@
 //! Chooses the next wave: its members, and how much they may disrupt.
 
 use super::Situation;
-use super::stage::Trial;
+use super::trial::Trial;
 use crate::large::census::Entry;
 use crate::large::{Access, Permit, Wave};
 use crate::{Canary, ConfigMapRevisionId, Group, PodId, RolloutPhase, Stage};
@@ -55,7 +55,7 @@ impl Scheduler<'_> {
             // A missing report may belong to a member that is testing the target.
             Stage::Canary | Stage::Repairing if census.any(Entry::is_awaited) => None,
             Stage::Canary | Stage::Repairing => {
-                let trial = Trial::new(group, census);
+                let trial = Trial::new(group.target, census);
                 if trial.verified > 0 {
                     let size = trial.shortfall();
                     self.sparing_planner(&|allows| self.largest(target, size, allows))
@@ -87,7 +87,7 @@ impl Scheduler<'_> {
         let target = Some(group.target);
         let is_testing = |entry: &Entry| {
             let is_witness = entry.report.as_ref().is_some_and(|it| it.row.exit_fails);
-            is_witness && entry.tests_target(group) && !entry.is_overdue()
+            is_witness && entry.tests_target(group.target) && !entry.is_overdue()
         };
         if census.running().any(is_testing) {
             return None;
@@ -146,7 +146,7 @@ impl Scheduler<'_> {
             && !self.situation.is_updating()
             && !self.situation.is_harmed
             && !group.is_undone(self.situation.workload);
-        let is_behind = entry.is_available() && !entry.has_target(group) && !entry.is_busy();
+        let is_behind = entry.is_available() && !entry.has_target(group.target) && !entry.is_busy();
         (is_rolling_out && is_behind && !report.needs_peers).then_some(Access::Reload)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::large::{Access, Goal, Permit, Report};
 use crate::member::fail::shorten;
-use crate::member::slot::facts::{Facts, Room};
+use crate::member::slot::facts::Room;
 use crate::member::slot::{SlotDecision, Take};
 use crate::member::timer::is_due;
 use crate::member::turn::Turn;
@@ -28,8 +28,8 @@ impl Member {
         };
         let (facts, turn) = (self.facts(), self.turn_in_wave(group, now));
         let return_turn = turn.filter(|it| self.edit_of(*it).is_none());
-        let room = self.held_room(&facts);
-        let held = self.disruption.decide(&facts, &room, return_turn, now);
+        let room = self.room(group);
+        let held = self.disruption.decide(&facts, room, return_turn, now);
 
         let wave = self.large.reporter.wave(self.client.state());
         if let (Some((wave, mark)), false) = (wave, takes_slot(held))
@@ -83,10 +83,7 @@ impl Member {
     /// Returns the member's turn if a wave admits it. The planner chooses the canary, and the members that follow it.
     fn turn_in_wave(&self, group: &Group, now: Duration) -> Option<Turn> {
         let mut open = group.clone();
-        open.canary = None;
-        if open.stage == Stage::Repairing {
-            open.stage = Stage::Canary;
-        }
+        open.remove_canary();
         self.turn(&open, now)
     }
 
@@ -106,43 +103,9 @@ impl Member {
         });
         let mut facts = self.facts();
         facts.slot = facts.usable_slot();
-        let room = self.room_with(Some(permit.access), &facts);
-        let decision = self.disruption.decide(&facts, &room, turn, now);
+        let room = Room::of_wave(Some(permit.access), &facts, self.is_workload_updating());
+        let decision = self.disruption.decide(&facts, room, turn, now);
         takes_slot(decision).then_some(decision)
-    }
-
-    /// Returns the room that the wave of the member's slot has reserved for it.
-    pub(in crate::member) fn held_room(&self, facts: &Facts) -> Room {
-        self.room_with(self.large.reporter.access(), facts)
-    }
-
-    /// Returns the room of the smallest group that allows exactly this access: three members with a budget of two.
-    fn room_with(&self, access: Option<Access>, facts: &Facts) -> Room {
-        let reload = Room {
-            replicas: 3,
-            budget: 2,
-            other_slots: 1,
-            other_restarts: 0,
-            other_serving: 0,
-            is_updating: self.is_workload_updating(),
-        };
-        match access {
-            Some(Access::Repair) if facts.is_down() => reload,
-            None | Some(Access::Repair) => Room {
-                other_slots: 2,
-                other_restarts: 2,
-                ..reload
-            },
-            Some(Access::Reload) => reload,
-            Some(Access::Alone) => Room {
-                other_slots: 0,
-                ..reload
-            },
-            Some(Access::Restart) => Room {
-                other_serving: 1,
-                ..reload
-            },
-        }
     }
 
     /// Returns the report for a decision about the slot, or `None` if the member has no revision.

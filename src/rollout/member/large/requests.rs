@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kubesup_settings::backoff::exponential;
 
+use crate::advance;
 use crate::client::{StateWrite, Urgency};
 use crate::large::{Era, Goal, Step};
 use crate::member::{ContainerHistory, Member};
@@ -139,7 +140,7 @@ impl Member {
     fn report_delay(&self, goal: &Goal, step: Step) -> Duration {
         let lot = self.config.long_id.lot(0, usize::from(LOTS));
         let share = |spread: Duration| spread * u32::try_from(lot).unwrap_or(0) / u32::from(LOTS);
-        let replicas = u32::try_from(self.desired_replicas()).unwrap_or(u32::MAX);
+        let replicas = u32::try_from(self.group_size()).unwrap_or(u32::MAX);
         let spread = share(SPREAD_PER_MEMBER.saturating_mul(replicas));
         match goal {
             _ if step == Step::Fence => Duration::ZERO,
@@ -169,10 +170,10 @@ impl Member {
     }
 
     /// Returns the reads of a member that does not watch its peers.
-    pub(in crate::member) fn reads_without_peers(&self) -> Vec<Request> {
+    pub(in crate::member) fn reads_without_peers(&self, now: Duration) -> Vec<Request> {
         let mut reads = Vec::new();
         if let (Some(group), false) = (self.group(), self.local.terminating) {
-            if self.awaits_stored_copy() {
+            if self.awaits_stored_copy(now) {
                 reads.push(Request::StoredCopy(group.stable));
             }
             if self.large.is_planner() && self.has_new_edit() {
@@ -230,11 +231,12 @@ impl Member {
     /// Returns the change of the stage that only this member can justify: a failure, a repair, or the end of a failure.
     fn plan_stage(&self, now: Duration) -> Option<(StateWrite, Urgency)> {
         let (view, state) = (self.group()?, self.client.state());
-        let (mut next, mut events) = (view.clone(), Vec::new());
-        self.record_failure(&mut next, &mut events);
+        let mut next = view.clone();
+        let mut events = Vec::from_iter(self.record_failure(&mut next));
         let mut urgency = Urgency::Urgent;
         if next.stage == view.stage && self.is_large() && !self.local.terminating {
-            if self.retry_after_fix(&mut next) {
+            if self.may_be_fixed(view) {
+                next.begin();
                 events.push(Event::Started(next.target));
                 let is_rejecting = view
                     .rejection
@@ -245,7 +247,7 @@ impl Member {
                 }
             } else {
                 // Only the planner knows whether the trial has passed.
-                self.report_result(&mut next, now);
+                advance::record_repair(&mut next, self.config.id, self.success(view, now)?);
                 if next.stage != Stage::Repairing {
                     return None;
                 }

@@ -174,7 +174,7 @@ impl Member {
 
     /// Returns how long this member lets others go first, if many of them want to make the same write.
     pub(super) fn herd_delay(&self) -> Duration {
-        let replicas = self.desired_replicas().max(1);
+        let replicas = self.group_size().max(1);
         let term = self.waves().map_or(0, |waves| waves.term);
         let mut rank = (self.config.long_id.lot(term, replicas) + 1).ilog2();
         // The planner should outlive the rollout and the release.
@@ -257,7 +257,7 @@ impl Member {
             concerns.push(Concern::LostReport(reporter.losses()));
         }
         let shards = usize::from(SHARDS);
-        if reporter.shard_size() > Some(2 * self.desired_replicas() / shards + shards) {
+        if reporter.shard_size() > Some(2 * self.group_size() / shards + shards) {
             concerns.push(Concern::Garbage);
         }
         concerns

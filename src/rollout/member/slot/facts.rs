@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::client::Watch;
+use crate::large::Access;
 use crate::member::Member;
 use crate::member::state::{ContainerHistory, ReturnRestart};
 use crate::{
@@ -114,9 +115,48 @@ impl Facts {
     }
 }
 
-/// The capacity that the other members leave.
+/// The slots that the other members leave. In a large group, a wave grants them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct Room {
+    /// Whether the budget allows another slot.
+    pub has_slot: bool,
+    /// Whether the budget allows another restart. The reload slot of a returning member can exceed the budget.
+    pub has_restart_slot: bool,
+    /// Whether no other member holds a slot.
+    pub is_empty: bool,
+    /// Whether enough other members are available for one more to restart.
+    pub has_spare_member: bool,
+    /// Whether the workload is replacing its Pods.
+    pub is_updating: bool,
+}
+
+impl Room {
+    /// Returns whether enough members stay available if this member restarts.
+    pub fn can_spare(self, facts: &Facts) -> bool {
+        facts.is_down() || self.has_spare_member
+    }
+
+    /// Returns the room that a wave with this access reserves for each of its members.
+    pub fn of_wave(access: Option<Access>, facts: &Facts, is_updating: bool) -> Room {
+        let has_slot = match access {
+            None => false,
+            Some(Access::Repair) => facts.is_down(),
+            Some(Access::Reload | Access::Alone | Access::Restart) => true,
+        };
+        Room {
+            has_slot,
+            has_restart_slot: has_slot,
+            is_empty: access == Some(Access::Alone),
+            has_spare_member: access == Some(Access::Restart),
+            is_updating,
+        }
+    }
+}
+
+/// The numbers from which a member of a small group computes its [`Room`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Capacity {
     /// The number of Pods that the workload wants.
     pub replicas: usize,
     /// The number of members that may hold a slot: `rollout-max-unavailable`.
@@ -127,23 +167,17 @@ pub struct Room {
     pub other_restarts: usize,
     /// The number of other members that are available and have no restart slot.
     pub other_serving: usize,
-    /// Whether the workload is replacing its Pods.
-    pub is_updating: bool,
 }
 
-impl Room {
-    pub fn has_slot(&self) -> bool {
-        self.other_slots < self.budget
-    }
-
-    /// Counts only restarts, because the reload slot of a returning member can exceed the budget.
-    pub fn has_restart_slot(&self) -> bool {
-        self.other_restarts < self.budget
-    }
-
-    /// Returns whether enough members stay available if this member restarts.
-    pub fn can_spare(&self, facts: &Facts) -> bool {
-        facts.is_down() || self.other_serving + self.budget >= self.replicas
+impl Capacity {
+    pub fn room(&self, is_updating: bool) -> Room {
+        Room {
+            has_slot: self.other_slots < self.budget,
+            has_restart_slot: self.other_restarts < self.budget,
+            is_empty: self.other_slots == 0,
+            has_spare_member: self.other_serving + self.budget >= self.replicas,
+            is_updating,
+        }
     }
 }
 
@@ -192,22 +226,10 @@ impl Member {
     }
 
     pub(in crate::member) fn room(&self, group: &Group) -> Room {
-        if self.is_large() {
-            return self.held_room(&self.facts());
-        }
-        let (me, replicas) = (self.config.id, self.desired_replicas());
-        let slots = || self.other_rows(group).filter_map(|row| row.slot);
-        let serving = self.roster.peers().iter().filter(|peer| {
-            let slot = group.rows.get(&peer.id).and_then(|row| row.slot);
-            peer.id != me && peer.is_available() && slot != Some(Slot::Restart)
-        });
-        Room {
-            replicas,
-            budget: group.budget(replicas),
-            other_slots: slots().count(),
-            other_restarts: slots().filter(|slot| *slot == Slot::Restart).count(),
-            other_serving: serving.count(),
-            is_updating: self.is_workload_updating(),
+        let is_updating = self.is_workload_updating();
+        match self.others_in(group).capacity(self.desired_replicas()) {
+            Some(capacity) => capacity.room(is_updating),
+            None => Room::of_wave(self.large.access(), &self.facts(), is_updating),
         }
     }
 
@@ -225,13 +247,7 @@ impl Member {
         StateAccess::Unusable { rank }
     }
 
-    fn floor(&self, group: &Group) -> SecretFloor {
-        if group.secret_floor.is_none() {
-            SecretFloor::None
-        } else if self.is_below_floor(group) {
-            SecretFloor::Missed
-        } else {
-            SecretFloor::Met
-        }
+    pub(in crate::member) fn floor(&self, group: &Group) -> SecretFloor {
+        self.others_in(group).floor(self.desired_replicas())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::facts::{Facts, Room, SecretFloor, StateAccess};
+use super::facts::{Capacity, Facts, SecretFloor, StateAccess};
 use super::{
     Disruption, Exemption, Free, HeldSlot, Keep, Need, Purpose, SlotDecision, Take, exemption,
 };
@@ -11,22 +11,20 @@ use crate::SecretProgress::{Loading, Settled, Waiting};
 use crate::Slot::{Reload, Restart};
 use crate::member::state::{ContainerHistory, ReturnRestart};
 use crate::member::turn::Turn;
-use crate::tests::{SETTINGS, config_maps};
+use crate::tests::{SETTINGS, assert_table, config_maps};
 use crate::{Cause, ConfigMapRevisionId, Slot};
 
 /// The inputs of a decision. Every condition began at the time zero.
 #[derive(Clone, Copy)]
 struct Case {
     facts: Facts,
-    room: Room,
+    capacity: Capacity,
+    is_updating: bool,
     turn: Option<Turn>,
     purpose: Purpose,
     /// The current time in seconds.
     now: u64,
 }
-
-/// The description of a situation, the change that produces it, and the expected result.
-type TableRow<T> = (&'static str, fn(&mut Case), T);
 
 fn edit() -> ConfigMapRevisionId {
     config_maps("web", "edit").id()
@@ -36,8 +34,8 @@ fn other_edit() -> ConfigMapRevisionId {
     config_maps("web", "other edit").id()
 }
 
-impl Case {
-    fn working() -> Case {
+impl Default for Case {
+    fn default() -> Case {
         Case {
             facts: Facts {
                 settings: SETTINGS,
@@ -68,20 +66,22 @@ impl Case {
                 promoted: None,
                 floor: SecretFloor::None,
             },
-            room: Room {
+            capacity: Capacity {
                 replicas: 4,
                 budget: 1,
                 other_slots: 0,
                 other_restarts: 0,
                 other_serving: 3,
-                is_updating: false,
             },
+            is_updating: false,
             turn: None,
             purpose: Purpose::Change,
             now: 10,
         }
     }
+}
 
+impl Case {
     fn at(&mut self, seconds: u64) -> &mut Case {
         self.now = seconds;
         self
@@ -128,16 +128,16 @@ impl Case {
     }
 
     fn peer_holds(&mut self, slot: Slot) -> &mut Case {
-        self.room.other_slots += 1;
+        self.capacity.other_slots += 1;
         if slot == Restart {
-            self.room.other_restarts += 1;
-            self.room.other_serving -= 1;
+            self.capacity.other_restarts += 1;
+            self.capacity.other_serving -= 1;
         }
         self
     }
 
     fn peer_is_down(&mut self) -> &mut Case {
-        self.room.other_serving -= 1;
+        self.capacity.other_serving -= 1;
         self
     }
 
@@ -156,7 +156,12 @@ impl Case {
         let disruption = self.disruption();
         let decide_at = |seconds| {
             let now = Duration::from_secs(seconds);
-            disruption.decide(&self.facts, &self.room, self.turn, now)
+            disruption.decide(
+                &self.facts,
+                self.capacity.room(self.is_updating),
+                self.turn,
+                now,
+            )
         };
         for seconds in (1..=self.now).filter(|it| decide_at(*it) != decide_at(it - 1)) {
             let mut deadlines = disruption.deadlines(&self.facts);
@@ -167,21 +172,12 @@ impl Case {
     }
 }
 
-#[track_caller]
-fn assert_table<T: PartialEq + std::fmt::Debug>(result: impl Fn(&Case) -> T, rows: &[TableRow<T>]) {
-    for (situation, change, expected) in rows {
-        let mut case = Case::working();
-        change(&mut case);
-        assert_eq!(result(&case), *expected, "{situation}");
-    }
-}
-
 #[test]
 #[rustfmt::skip]
 fn exemptions_depend_on_need() {
     use Exemption::{Down, NeverHealthy, Promoted, Returning, Unlisted};
     let needs = [Need::Revision(edit()), Need::Restart, Need::Secrets];
-    assert_table(|case| needs.map(|need| exemption(need, &case.facts, false)), &[
+    assert_table::<Case, _>(|case| needs.map(|need| exemption(need, &case.facts, false)), &[
         ("working", |_| {}, [None; 3]),
         ("never healthy", |c| c.facts.history = ContainerHistory::New, [Some(NeverHealthy); 3]),
         ("promoted", |c| c.facts.promoted = Some(edit()), [Some(Promoted); 3]),
@@ -220,7 +216,7 @@ fn revision_takes_slot_within_budget() {
         ("no turn", |_| {}, none),
         ("turn", |c| _ = c.has_turn(), take(Reload)),
         ("budget exhausted", |c| _ = c.has_turn().peer_holds(Reload), none),
-        ("budget of two", |c| c.has_turn().peer_holds(Reload).room.budget = 2, take(Reload)),
+        ("budget of two", |c| c.has_turn().peer_holds(Reload).capacity.budget = 2, take(Reload)),
         ("reload, peer down", |c| _ = c.has_turn().peer_is_down(), take(Reload)),
         ("restart", |c| c.has_turn().facts.needs_restart = Some(edit()), take(Restart)),
         ("restart, peer down", |c| c.has_turn().peer_is_down().facts.needs_restart = Some(edit()), none),
@@ -242,7 +238,7 @@ fn restart_takes_slot_if_enough_members_are_available() {
         ("budget exhausted", |c| _ = c.wants_restart().peer_holds(Reload), none),
         ("peer down", |c| _ = c.wants_restart().peer_is_down().at(299), none),
         ("both down", |c| _ = c.wants_restart().peer_is_down().fails(), take),
-        ("rolling update", |c| c.wants_restart().room.is_updating = true, none),
+        ("rolling update", |c| c.wants_restart().is_updating = true, none),
         ("exempt", |c| c.wants_restart().facts.promoted = Some(edit()), none),
         ("timeout", |c| _ = c.wants_restart().peer_is_down().at(300), take),
         ("timeout, peer has a slot", |c| _ = c.wants_restart().peer_holds(Restart).at(300), none),
@@ -261,7 +257,7 @@ fn restart_takes_slot_if_enough_members_are_available() {
             |c| _ = c.wants_restart().is_pending().holds(Reload, Purpose::Change).peer_holds(Reload),
             take),
         ("reload slot for a Secret, rolling update",
-            |c| c.wants_restart().holds(Reload, Purpose::Secrets).with(|it| it.secrets = Loading).room.is_updating = true,
+            |c| c.wants_restart().holds(Reload, Purpose::Secrets).with(|it| it.secrets = Loading).is_updating = true,
             SlotDecision::Keep(Reload, Keep::LoadingSecrets)),
     ]);
 }
@@ -390,7 +386,7 @@ fn down_member_keeps_slot_for_one_window() {
 #[rustfmt::skip]
 fn slot_permits_matching_needs() {
     let needs = [Need::Revision(edit()), Need::Restart, Need::Secrets];
-    assert_table(|case| needs.map(|need| case.disruption().permits(need, &case.facts)), &[
+    assert_table::<Case, _>(|case| needs.map(|need| case.disruption().permits(need, &case.facts)), &[
         ("no slot", |c| c.facts.floor = SecretFloor::Met, [false; 3]),
         ("reload slot", |c| _ = c.holds(Reload, Purpose::Change), [true, false, false]),
         ("restart slot", |c| _ = c.holds(Restart, Purpose::Change), [true, true, false]),
@@ -410,13 +406,13 @@ fn purpose_follows_use_of_slot() {
         disruption.track(&case.facts, Duration::from_secs(case.now));
         disruption.purpose()
     }
-    assert_table(|case| next(case, Disruption::default()), &[
+    assert_table::<Case, _>(|case| next(case, Disruption::default()), &[
         ("no slot", |_| {}, None),
         ("working", |c| c.facts.slot = Some(Reload), Some(Change)),
         ("down", |c| c.fails().facts.slot = Some(Reload), Some(Repair)),
         ("down with the edit", |c| _ = c.fails().with(|it| (it.slot, it.can_fail_target) = (Some(Reload), true)), Some(Change)),
     ]);
-    assert_table(|case| next(case, case.disruption()), &[
+    assert_table::<Case, _>(|case| next(case, case.disruption()), &[
         ("change fails", |c| _ = c.holds(Reload, Change).fails(), Some(Change)),
         ("Secret follows", |c| c.holds(Reload, Change).facts.secrets = Loading, Some(Secrets)),
         ("Secret follows a failure", |c| c.holds(Reload, Change).fails().facts.secrets = Loading, Some(Change)),
@@ -451,7 +447,7 @@ fn need_is_overdue_without_usable_state() {
 #[rustfmt::skip]
 fn overdue_exemption_ends_with_last_need() {
     let stays_overdue = |case: &Case| {
-        let mut disruption = Case::working().wants_restart().disruption();
+        let mut disruption = Case::default().wants_restart().disruption();
         disruption.is_overdue = true;
         disruption.track(&case.facts, Duration::from_secs(case.now));
         disruption.permits(Need::Restart, &case.facts)
@@ -465,12 +461,17 @@ fn overdue_exemption_ends_with_last_need() {
 
 #[test]
 fn restart_timeout_begins_with_earliest_need() {
-    let mut case = Case::working();
+    let mut case = Case::default();
     case.peer_is_down().facts.secrets = Waiting;
     let mut disruption = case.disruption();
     disruption.track(&case.wants_restart().facts, Duration::from_secs(100));
     assert_eq!(
-        disruption.decide(&case.facts, &case.room, None, SETTINGS.timeout),
+        disruption.decide(
+            &case.facts,
+            case.capacity.room(false),
+            None,
+            SETTINGS.timeout
+        ),
         SlotDecision::Take(Restart, Take::Restart)
     );
 }

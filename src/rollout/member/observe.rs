@@ -1,0 +1,90 @@
+//! Collects the [`Observation`] with which a member of a small group advances it.
+
+use std::time::Duration;
+
+use super::Member;
+use crate::advance::{LastWindow, Observation, Patience, Success, Witness};
+use crate::{ConfigMapRevisionId, Group, StableTemplate};
+
+impl Member {
+    /// Returns the member's observation. `group` can already have the changes of the next write.
+    pub(super) fn observe(&self, group: &Group, now: Duration) -> Observation<'_> {
+        let latest = self.latest();
+        Observation {
+            now,
+            pods: &self.roster,
+            witnesses: Vec::from_iter(self.witness(now)),
+            lacks_reports: false,
+            has_other_writers: group.rows.len() > 1,
+            workload: self.workload(),
+            is_updating: self.is_workload_updating(),
+            has_starting_pods: self.ready_since().is_none()
+                || self.roster.available() < self.desired_replicas(),
+            latest,
+            fresh_latest: latest.filter(|it| self.client.fresh_revision() == Some(*it)),
+            due_edit: latest.filter(|_| self.edit_due_at() <= now),
+            passed_trial: self.passed_trial(now),
+            may_be_fixed: self.may_be_fixed(group),
+            window: self.config.settings.stability_window,
+            reconnected_at: self.reconnection.ends_at(),
+            patience: Patience::EachMember,
+            times_evidence: false,
+        }
+    }
+
+    fn witness(&self, now: Duration) -> Option<Witness> {
+        let revision = self.ready_since().and(self.attempted())?;
+        let id = match (self.workload_update(), self.template) {
+            (Some(_), Some(template)) => Some(template),
+            _ => self.workload().map(|it| it.template),
+        };
+        let template = self.config.template_hash.zip(id);
+        Some(Witness {
+            revision,
+            load: self.local.load,
+            template: template.map(|(hash, id)| StableTemplate { hash, id }),
+            fails_check: self.local.fails_check,
+            is_first_revision: !self.has_restarted && self.is_first_attempt(),
+            verified_evidence: self.passed_trial(now).and_then(|it| self.evidence(it)),
+        })
+    }
+
+    /// Returns the attempted revision if it has passed a stability window on this member.
+    fn passed_trial(&self, now: Duration) -> Option<ConfigMapRevisionId> {
+        self.attempted().filter(|_| self.has_passed_window(now))
+    }
+
+    /// Returns how the member has received the target, if the target works on it. Returns `None` for a member that has
+    /// passed the trial, which the stage then records instead.
+    pub(super) fn success(&self, group: &Group, now: Duration) -> Option<Success> {
+        let attempt = self.state.attempt()?;
+        if attempt.revision() != group.target || self.ready_since().is_none() {
+            return None;
+        }
+        if self.state.is_retrying() && group.failure().is_some() {
+            Some(Success::Retry)
+        } else if self.has_passed_window(now) && !self.is_workload_updating() {
+            None
+        } else if attempt.prior_health.is_down() {
+            Some(Success::Repair)
+        } else {
+            Some(Success::Edit)
+        }
+    }
+
+    /// Follows the last window of a small group. That of a large group belongs to the planner.
+    pub(super) fn track_last_window(&mut self, now: Duration) {
+        let mut last_window = LastWindow::Closed;
+        if let (Some(group), false) = (self.group(), self.is_large()) {
+            last_window = self.last_window;
+            last_window.track(group, &self.observe(group, now));
+        }
+        self.last_window = last_window;
+    }
+
+    pub(super) fn last_window_ends_at(&self) -> Option<Duration> {
+        let window = self.config.settings.stability_window;
+        self.last_window
+            .ends_at(window, self.reconnection.ends_at())
+    }
+}
