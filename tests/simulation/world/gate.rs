@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_rollout::Verdict;
+use kubesup_rollout::{RolloutPhase, Verdict};
 
 use super::pod::Pod;
 use super::{Access, Guarantee, Reload, World};
@@ -18,6 +18,8 @@ pub struct Gate {
     /// Whether no API object has changed since.
     pub is_current: bool,
     is_complete: bool,
+    /// The first result, at which the command exits. It is recorded only if the timeline is enabled.
+    result: Option<RolloutPhase>,
 }
 
 impl Gate {
@@ -54,11 +56,30 @@ impl World {
             .collect()
     }
 
+    /// Returns the result with which the command has exited since the last release, or `None` if it is still waiting.
+    pub fn gate_result(&self) -> Option<RolloutPhase> {
+        self.gate.result
+    }
+
+    /// Runs until the command has exited, which must happen within this many seconds, and asserts its result.
+    #[track_caller]
+    pub fn assert_gate_exits(&mut self, seconds: u64, result: RolloutPhase) {
+        self.within(seconds, |it| it.gate_result().is_some());
+        assert_eq!(self.gate_result(), Some(result));
+    }
+
     /// Checks each change to `Complete`. The world keeps its state until `next`, so the command can read it.
     pub(super) fn check_gate(&mut self, next: Duration) {
         let earliest = self.now.max(self.gate.started_at + MIN_OBSERVATION);
         if !self.setup.has_canary || self.gate.is_current || next <= earliest {
             return;
+        }
+        if self.log.is_enabled() && self.gate.result.is_none() {
+            self.gate.result = match self.verdict() {
+                Verdict::Progressing => None,
+                Verdict::Held => Some(RolloutPhase::Failed),
+                verdict => Some(verdict.phase()),
+            };
         }
         let was_complete = self.gate.is_complete;
         (self.gate.is_current, self.gate.is_complete) = (true, self.is_complete());

@@ -398,6 +398,8 @@ impl World {
         if self.log.is_enabled() {
             let working = self.working().count();
             self.log.fewest_working = Some(working.min(self.log.fewest_working.unwrap_or(working)));
+            let available = self.pods.iter().filter(|pod| pod.is_available()).count();
+            self.log.record_traffic(now, available, working);
         }
     }
 }

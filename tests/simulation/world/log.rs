@@ -40,6 +40,11 @@ pub struct Log {
     pub written_events: usize,
     /// The lowest number of Pods that were available and could serve requests.
     pub fewest_working: Option<usize>,
+    /// The share of failed requests, multiplied by its duration. If one of five available Pods fails for 50 s, that
+    /// counts as 10 s. Without an available Pod, every request fails.
+    pub errors: Duration,
+    /// The time up to which `errors` is counted, and the share of requests that have failed since then.
+    failing: (Duration, f64),
 }
 
 impl Log {
@@ -80,6 +85,14 @@ impl Log {
         let mut hasher = self.details.clone();
         self.timeline.hash(&mut hasher);
         hasher.finish()
+    }
+
+    /// Counts the errors up to now, and records how many Pods receive requests from now on.
+    pub(super) fn record_traffic(&mut self, now: Duration, available: usize, working: usize) {
+        let count = |pods| f64::from(u32::try_from(pods).unwrap());
+        let share = 1.0 - count(working) / count(available.max(1));
+        let (since, previous) = std::mem::replace(&mut self.failing, (now, share));
+        self.errors += now.saturating_sub(since).mul_f64(previous);
     }
 
     /// Adds a Pod's output to the digest.
