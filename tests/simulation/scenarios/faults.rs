@@ -1,7 +1,11 @@
 //! Runs the operations in which the first design did worse than a rolling update.
 
+use super::{DETECTION, assert_errors, assert_no_errors};
+use crate::secs;
 use crate::world::Edit::{Forged, NeedsV2, New, Newer, Old, SlowlyHarmful, Typo, Unhealthy};
-use crate::world::{Change, Edit, Image, Needs, ProbeTarget, Reload, SETUP, Setup, World};
+use crate::world::{
+    Change, Edit, Image, Needs, ProbeTarget, Reload, SETUP, Setup, Strategy, World,
+};
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
 use kubesup_rollout::{RolloutPhase, Wait};
 
@@ -32,12 +36,14 @@ pub(super) fn after(change: Change) -> World {
 fn typo_after_signal_is_never_stable() {
     let mut world = group(3, Reload::Signal);
     world.change(Change::Edit(Typo));
-    world.within(80, |it| it.gate() == Unconfirmed);
+    world.assert_gate_exits(80, Unconfirmed);
     world.change(Change::Scale(4));
     world.within(15, |it| it.all_run(Old));
     world.assert_settles(Unconfirmed, Old);
     assert_eq!(world.group().stable, Old.config_maps(0).id());
     assert!(world.log.restarts.is_empty());
+    assert_eq!(world.gate_result(), Some(Unconfirmed));
+    assert_no_errors(&mut world);
 }
 
 #[test]
@@ -52,10 +58,12 @@ fn revert_ends_crash_loop_of_stable_edit() {
         (world.group().phase(), world.group().stable),
         (Complete, stable)
     );
+    world.log.starts.clear();
     world.change(Change::Edit(Old));
     // The containers exit again before the first slot, and the kubelet's backoff has reached 40 s.
     world.within(50, |it| it.all_run(Old));
     world.assert_settles(Complete, Old);
+    assert!(world.log.starts.iter().all(|it| it.1 == Old));
 }
 
 #[test]
@@ -75,6 +83,28 @@ fn edit_at_zero_replicas_replaces_stored_copy() {
     world.run(60);
     world.change(Change::Edit(New));
     world.change(Change::Scale(3));
+    world.within(6, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+    assert!(world.log.selectors(Old).is_empty());
+}
+
+#[test]
+fn state_from_backup_keeps_no_edit_from_new_pods() {
+    // The Pods in the backup have other UIDs than the Pods of the restored workload.
+    let mut production = World::new(SETUP);
+    for pod in 0..3 {
+        production.change(Change::Delete(pod));
+        production.run(15);
+    }
+    production.assert_settles(Complete, Old);
+
+    let mut world = World::cold(SETUP);
+    world.log.enable();
+    world.state = production.state.clone();
+    world.stored_copies.clone_from(&production.stored_copies);
+    world.change(Change::Edit(New));
+    world.within(6, |it| it.all_run(New));
+    world.assert_gate_exits(90, Complete);
     world.assert_settles(Complete, New);
     assert!(world.log.selectors(Old).is_empty());
 }
@@ -84,15 +114,57 @@ fn release_with_template_reaches_only_new_pods() {
     for image in [Image::V2, Image::StrictV2] {
         let mut world = after(Change::Release(NeedsV2, image));
         world.within(25, |it| it.all_run(NeedsV2));
+        world.assert_gate_exits(90, Complete);
         world.assert_settles(Complete, NeedsV2);
         assert_eq!(world.log.selectors(NeedsV2), [3, 4, 5]);
         world.change(Change::Release(Old, Image::V1));
         world.within(25, |it| it.all_run(Old));
+        world.assert_gate_exits(90, Complete);
         world.assert_settles(Complete, Old);
         assert_eq!(world.log.selectors(Old), [6, 7, 8]);
         assert_eq!(world.log.fewest_working, Some(3));
         assert!(!world.log.reasons().contains(&"RolloutFailed"));
+        assert_no_errors(&mut world);
     }
+}
+
+#[test]
+fn workload_without_surge_gets_edit_release_and_bad_edit() {
+    let mut world = World::new(Setup {
+        strategy: Strategy::Replace,
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    world.within(60, |it| it.all_run(New));
+    world.assert_gate_exits(90, Complete);
+
+    world.change(Change::Release(NeedsV2, Image::V2));
+    world.within(90, |it| it.all_run(NeedsV2));
+    world.assert_gate_exits(90, Complete);
+    assert_eq!(world.log.selectors(NeedsV2), [3, 4, 5]);
+    assert_no_errors(&mut world);
+
+    world.change(Change::Edit(Unhealthy));
+    world.assert_gate_exits(20, Failed);
+    world.within(30, |it| it.all_run(NeedsV2));
+    world.assert_settles(Failed, NeedsV2);
+    assert_eq!(world.log.selectors(Unhealthy).len(), 1);
+    assert_errors(&mut world, DETECTION / 3);
+}
+
+#[test]
+fn only_pod_applies_good_edit_and_rolls_back_bad_edit() {
+    let mut world = group(1, Reload::Confirming);
+    world.change(Change::Edit(New));
+    world.within(30, |it| it.all_run(New));
+    world.assert_gate_exits(90, Complete);
+    assert_no_errors(&mut world);
+
+    world.change(Change::Edit(Unhealthy));
+    world.assert_gate_exits(20, Failed);
+    world.within(30, |it| it.all_run(New));
+    world.assert_settles(Failed, New);
+    assert_errors(&mut world, DETECTION);
 }
 
 #[test]
@@ -126,12 +198,28 @@ fn outage_does_not_spread_bad_edit() {
 }
 
 #[test]
+fn outage_after_restart_of_canary_spreads_no_bad_edit() {
+    let mut world = group(5, Reload::Restart);
+    world.change(Change::Edit(Unhealthy));
+    world.within(30, |it| it.pods[4].loaded() == Some(Unhealthy));
+    world.run(10);
+    world.change(Change::Outage(45));
+    world.run(45);
+    world.within(5, |it| it.working().count() >= 4);
+    world.assert_settles(Failed, Old);
+    assert!(world.log.selectors(Unhealthy).iter().all(|pod| *pod == 4));
+    assert_errors(&mut world, secs(45 + 4));
+}
+
+#[test]
 fn pending_release_leaves_old_pods_alone() {
     let mut world = after(Change::Release(NeedsV2, Image::Missing));
     world.settle();
     assert_eq!(world.log.selections, []);
     assert_eq!(world.gate(), Progressing);
     assert!(matches!(world.summary().waiting, Some(Wait::Update(..))));
+    assert_eq!(world.gate_result(), None);
+    assert_no_errors(&mut world);
 }
 
 #[test]
@@ -156,7 +244,7 @@ fn slowly_harmful_edit_never_completes() {
     for reload in [Reload::Restart, Reload::Confirming] {
         let mut world = group(3, reload);
         world.change(Change::Edit(SlowlyHarmful));
-        world.within(90, |it| it.gate() == Failed);
+        world.assert_gate_exits(90, Failed);
         world.within(60, |it| it.all_run(Old));
         world.assert_settles(Failed, Old);
         assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutFailed"]);
@@ -165,23 +253,58 @@ fn slowly_harmful_edit_never_completes() {
 
 #[test]
 fn terminating_pod_on_dead_node_blocks_nothing() {
-    let mut world = group(5, Reload::Restart);
-    world.change(Change::LoseNode(0));
-    world.change(Change::Delete(0));
-    world.run(40);
-    world.change(Change::Edit(New));
-    world.within(90, |it| it.all_run(New));
-    world.assert_settles(Complete, New);
+    for reload in [Reload::Restart, Reload::Confirming] {
+        let mut world = group(5, reload);
+        world.change(Change::LoseNode(0));
+        world.change(Change::Delete(0));
+        world.run(40);
+        world.change(Change::Edit(New));
+        world.within(90, |it| it.all_run(New));
+        world.assert_settles(Complete, New);
+        assert_no_errors(&mut world);
+    }
 }
 
 #[test]
 fn scale_down_delays_no_edit() {
-    let mut world = group(4, Reload::Restart);
-    world.change(Change::Scale(3));
-    world.run(10);
-    world.change(Change::Edit(New));
-    world.within(70, |it| it.all_run(New));
+    for reload in [Reload::Restart, Reload::Confirming] {
+        let mut world = group(4, reload);
+        world.change(Change::Scale(3));
+        world.run(10);
+        world.change(Change::Edit(New));
+        world.within(70, |it| it.all_run(New));
+        world.assert_settles(Complete, New);
+        assert_no_errors(&mut world);
+    }
+}
+
+#[test]
+fn pod_added_during_canary_gets_good_edit_later() {
+    let mut world = after(Change::Edit(New));
+    world.within(10, |it| it.pods[2].loaded() == Some(New));
+    world.change(Change::Scale(4));
+    world.within(20, |it| it.working().count() == 4);
+    assert_eq!(world.log.selectors(New), [2]);
+    world.within(60, |it| it.all_run(New));
+    world.assert_gate_exits(90, Complete);
     world.assert_settles(Complete, New);
+    assert_no_errors(&mut world);
+}
+
+#[test]
+fn node_lost_after_second_reload_delays_no_edit() {
+    let mut world = group(5, Reload::Confirming);
+    world.change(Change::Edit(New));
+    world.within(60, |it| it.log.selections.len() == 2);
+    let pod = world.log.selections[1].0;
+    world.within(1, |it| it.pods[pod].loaded() == Some(New));
+    world.change(Change::LoseNode(pod));
+    world.run(2);
+    world.change(Change::ForceDelete(pod));
+    world.within(60, |it| it.all_run(New));
+    world.assert_settles(Complete, New);
+    // The lost Pod receives requests until it is deleted.
+    assert_errors(&mut world, secs(2) / 5);
 }
 
 #[test]
@@ -215,6 +338,17 @@ fn gate_waits_for_renamed_config_map() {
 }
 
 #[test]
+fn gate_waits_while_pod_with_renamed_config_map_is_pending() {
+    let mut world = after(Change::Rename(Unhealthy));
+    world.within(1, |it| it.pods.len() == 4);
+    world.pods[3].starts_at = Some(world.now + secs(8));
+    world.settle();
+    assert_eq!(world.log.selectors(Unhealthy), [3]);
+    assert_eq!(world.gate_result(), None);
+    assert_no_errors(&mut world);
+}
+
+#[test]
 fn gate_waits_while_no_pod_is_available() {
     let mut world = after(Change::Outage(60));
     world.run(30);
@@ -231,8 +365,10 @@ fn good_edit_reaches_members_quickly() {
         world.within(seconds, |it| it.all_run(New));
         // The only member has yet to pass the canary's window.
         let windows = if replicas == 1 { 65 } else { 35 };
-        world.within(windows, |it| it.gate() == Complete);
+        world.assert_gate_exits(windows, Complete);
+        let version = world.version;
         world.assert_settles(Complete, New);
+        assert_eq!(world.version, version, "the idle group has written");
         assert_eq!(world.log.fewest_working, Some(replicas));
         assert!(world.log.writes <= 4 * replicas + 4, "{}", world.log.writes);
     }
@@ -261,9 +397,12 @@ fn typo_in_last_window_keeps_good_edit() {
     world.run(10);
     world.change(Change::Edit(Typo));
     world.run(60);
+    assert_eq!(world.gate_result(), Some(Failed));
     world.change(Change::Scale(4));
+    world.within(30, |it| it.all_run(New));
     world.assert_settles(Failed, New);
     assert_eq!(world.log.fewest_working, Some(3));
+    assert_no_errors(&mut world);
 }
 
 #[test]
@@ -273,9 +412,15 @@ fn deleted_bad_canary_costs_no_second_pod() {
         world.change(Change::Edit(Unhealthy));
         world.run(18);
         world.change(Change::Delete(2));
-        world.within(350, |it| it.gate() == Failed && it.all_run(Old));
+        world.within(20, |it| it.all_run(Old));
+        world.within(330, |it| it.gate() == Failed && it.all_run(Old));
         world.assert_settles(Failed, Old);
         assert_eq!(world.log.fewest_working, Some(2));
+        assert_eq!(world.gate_result(), Some(Failed));
+        assert!(world.log.selectors(Unhealthy).len() <= 2);
+        if reload == Reload::Restart {
+            assert_no_errors(&mut world);
+        }
     }
 }
 
@@ -283,10 +428,14 @@ fn deleted_bad_canary_costs_no_second_pod() {
 fn edit_before_its_image_completes_with_image() {
     for image in [Image::V2, Image::StrictV2] {
         let mut world = after(Change::Edit(NeedsV2));
+        world.assert_gate_exits(45, Failed);
         world.assert_settles(Failed, Old);
         world.change(Change::Image(image));
         world.within(90, |it| it.all_run(NeedsV2));
+        world.within(90, |it| it.gate() != Progressing);
+        assert_eq!(world.gate(), Complete);
         world.assert_settles(Complete, NeedsV2);
+        assert_errors(&mut world, DETECTION / 3);
     }
 }
 

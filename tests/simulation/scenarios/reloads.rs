@@ -5,10 +5,12 @@ use std::time::Duration;
 use kubesup_rollout::MaxUnavailable::Count;
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Unconfirmed};
 
+use super::faults::group;
 use super::programs::{QUICK, finish};
+use super::{DETECTION, assert_errors, assert_no_errors};
 use crate::secs;
-use crate::world::Edit::{New, Old, Rejected, StartOnly};
-use crate::world::{Change, Quirk, Reload, Setup, World};
+use crate::world::Edit::{New, Old, Rejected, StartOnly, Typo};
+use crate::world::{Change, Quirk, Reload, SETUP, Setup, World};
 
 const SIGNALED: Setup = Setup {
     reload: Reload::Signal,
@@ -32,6 +34,13 @@ const CONFIRMED: [Setup; 2] = [
     },
 ];
 
+/// A program that prints a message after a reload, with the default timeouts.
+const PRINTING: Setup = Setup {
+    reload: Reload::Signal,
+    annotations: &[("reconfigure-confirm", "output:reloaded")],
+    ..SETUP
+};
+
 #[test]
 fn unconfirmed_reload_is_stable_after_container_restart() {
     for (replicas, setup, signals) in [(1, SIGNALED, 1), (3, SIGNALED, 3), (3, WATCHING, 0)] {
@@ -52,6 +61,20 @@ fn unconfirmed_reload_is_stable_after_container_restart() {
 }
 
 #[test]
+fn rollout_restart_confirms_signaled_edit_of_only_pod() {
+    let mut world = group(1, Reload::Signal);
+    world.change(Change::Edit(New));
+    world.within(30, |it| it.all_run(New));
+    world.assert_gate_exits(90, Unconfirmed);
+    world.change(Change::RestartPods);
+    world.within(30, |it| it.all_run(New) && !it.is_updating());
+    world.assert_gate_exits(90, Complete);
+    world.assert_settles(Complete, New);
+    assert_eq!(world.log.starts, [(1, New)]);
+    assert_no_errors(&mut world);
+}
+
+#[test]
 fn edit_that_breaks_only_reload_stops_one_program() {
     for budget in [Count(1), Count(3)] {
         let mut world = World::new(Setup {
@@ -66,6 +89,19 @@ fn edit_that_breaks_only_reload_stops_one_program() {
         assert_eq!(world.log.fewest_working, Some(4));
         assert_eq!(world.log.starts, [(4, Old)]);
     }
+}
+
+#[test]
+fn exit_after_reload_fails_few_requests() {
+    let mut world = group(8, Reload::Signal);
+    world.set_quirk(Some(Quirk::ExitsAfterReload));
+    world.change(Change::Edit(New));
+    world.assert_gate_exits(60, Failed);
+    world.within(30, |it| it.all_run(Old));
+    world.run(60);
+    assert!(world.all_run(Old));
+    assert_eq!(world.log.selectors(New), [7]);
+    assert_errors(&mut world, DETECTION / 8);
 }
 
 #[test]
@@ -118,6 +154,31 @@ fn confirmed_edit_restarts_no_member() {
             assert_eq!(states.applied.unwrap().id, states.latest.unwrap().id);
         }
     }
+}
+
+#[test]
+fn confirmed_edit_completes_quickly_without_errors() {
+    let mut world = World::new(PRINTING);
+    world.change(Change::Edit(New));
+    world.within(60, |it| it.all_run(New));
+    world.assert_gate_exits(90, Complete);
+    world.assert_settles(Complete, New);
+    assert_eq!(world.log.starts, []);
+    assert_no_errors(&mut world);
+}
+
+#[test]
+fn new_pod_starts_after_typo_without_confirmation() {
+    let mut world = World::new(PRINTING);
+    world.change(Change::Edit(Typo));
+    // `reconfigure-timeout` is 60 s.
+    world.assert_gate_exits(70, Failed);
+    assert!(world.all_run(Old));
+    world.change(Change::Scale(4));
+    world.within(30, |it| it.all_run(Old));
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.starts, [(3, Old)]);
+    assert_no_errors(&mut world);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use kubesup_rollout::RolloutPhase::{Complete, Failed, Unconfirmed};
 
+use super::assert_no_errors;
 use crate::world::Edit::{New, Old, Unhealthy};
 use crate::world::{CHART, Change, Image, Reload, SETUP, Setup, World};
 
@@ -25,8 +26,25 @@ fn revert_keeps_delay_and_slots_but_skips_canary() {
         world.run(4);
         assert!(world.all_run(New));
         world.within(seconds, |it| it.all_run(Old));
+        world.assert_gate_exits(90, Complete);
         world.assert_settles(Complete, Old);
         assert_eq!(world.log.fewest_working, Some(fewest));
+        assert_eq!(world.log.starts.is_empty(), setup != restarting);
+        assert_no_errors(&mut world);
+    }
+}
+
+#[test]
+fn no_restart_for_revert_waits_for_window() {
+    let mut world = edited(Setup {
+        reload: Reload::Restart,
+        ..SETUP
+    });
+    world.change(Change::Edit(Old));
+    for count in 1..=3 {
+        world.within(25, |it| {
+            it.working().filter(|pod| pod.loaded() == Some(Old)).count() == count
+        });
     }
 }
 

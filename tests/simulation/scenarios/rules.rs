@@ -1,6 +1,8 @@
 //! Runs a scenario for each rule in the documentation of the `rollout` crate, and for unusable state.
 
 use super::faults::{after, group};
+use super::{assert_errors, assert_no_errors};
+use crate::secs;
 use crate::world::Edit::{
     Huge, NeedsV2, New, Newer, Old, OutOfMemory, Rejected, SlowlyHarmful, Typo, Unhealthy,
 };
@@ -86,6 +88,30 @@ fn on_delete_holds_edit_until_pods_are_deleted() {
 }
 
 #[test]
+fn on_delete_delays_only_edit_of_release() {
+    let mut world = World::new(Setup {
+        strategy: Strategy::OnDelete,
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    world.within(60, |it| it.all_run(New));
+    world.assert_gate_exits(90, Complete);
+
+    world.change(Change::Release(NeedsV2, Image::V2));
+    world.run(80);
+    assert_eq!(world.gate_result(), None);
+    for pod in 0..3 {
+        world.change(Change::Delete(pod));
+        world.within(15, |it| it.working().count() == 3);
+    }
+    assert!(world.all_run(NeedsV2));
+    world.assert_gate_exits(90, Complete);
+    world.assert_settles(Complete, NeedsV2);
+    assert_eq!(world.log.selectors(NeedsV2), [3, 4, 5]);
+    assert_no_errors(&mut world);
+}
+
+#[test]
 fn promote_applies_edit_during_update() {
     let mut world = World::new(Setup {
         strategy: Strategy::OnDelete,
@@ -133,9 +159,11 @@ fn undone_release_completes_with_next_template() {
     world.run(100);
     world.change(Change::Image(Image::V1));
     world.run(100);
+    assert_eq!(world.log.selections, []);
     world.change(Change::Image(Image::V2));
     world.assert_settles(Complete, NeedsV2);
     assert_eq!(world.log.fewest_working, Some(3));
+    assert_no_errors(&mut world);
 }
 
 #[test]
@@ -154,6 +182,8 @@ fn outage_does_not_give_stalled_release_to_old_pods() {
     let mut world = after(Change::Release(NeedsV2, Image::Missing));
     world.run(30);
     world.change(Change::Outage(50));
+    world.run(50);
+    world.within(4, |it| it.working().count() == 3);
     world.settle();
     assert_eq!(world.log.selections, []);
     assert_eq!(world.working().count(), 3);
@@ -172,13 +202,20 @@ fn revert_does_not_wait_for_stalled_update() {
 
 #[test]
 fn replaced_pods_complete_running_edit() {
-    for strategy in [Strategy::Surge, Strategy::Replace, Strategy::Recreate] {
+    // With `Recreate`, the old Pods need 5 s to terminate, and the new Pods need just over 5 s to become ready.
+    for (strategy, outage) in [
+        (Strategy::Surge, 0),
+        (Strategy::Replace, 0),
+        (Strategy::Recreate, 11),
+    ] {
         let mut world = World::new(Setup { strategy, ..SETUP });
         world.change(Change::Edit(New));
         world.run(11);
         world.change(Change::RestartPods);
         world.within(40, |it| it.all_run(New));
+        world.assert_gate_exits(90, Complete);
         world.assert_settles(Complete, New);
+        assert_errors(&mut world, secs(outage));
     }
 }
 
@@ -234,6 +271,8 @@ fn unready_pod_neither_blocks_nor_fails_reload() {
     for pod in 0..3 {
         let mut world = after(Change::Break(pod));
         world.run(20);
+        world.within(15, |it| !it.pods[pod].is_available());
+        world.log.errors = secs(0);
         world.change(Change::Edit(New));
         world.within(60, |it| {
             it.working().filter(|it| it.loaded() == Some(New)).count() == 2
@@ -245,6 +284,8 @@ fn unready_pod_neither_blocks_nor_fails_reload() {
         );
         let unavailable = Wait::Unavailable(vec![pod_name(pod)]);
         assert_eq!(world.summary().waiting, Some(unavailable));
+        assert_eq!(world.gate_result(), None);
+        assert_no_errors(&mut world);
     }
 }
 
