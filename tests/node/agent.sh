@@ -217,6 +217,7 @@ release_and_edit() { # STRATEGY
   begin_count
   begin_edit
   await_edit
+  [ "$(edit_time dns)" -le 90 ] || fail "the terminating Pod has delayed the edit, which arrived $times"
   await_stable
   await_release
   assert_no_outage "after a release with $1 and a dead node, an edit reaches the other nodes $times"

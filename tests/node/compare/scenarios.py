@@ -179,13 +179,63 @@ def good_edit_statefulset(trial: Trial) -> None:
     expect_good_edit(trial)
 
 
+def expect_unedited_old_pods(trial: Trial) -> None:
+    for pod in trial.original_pods:
+        trial.expect(trial.edits_served_by(pod) == {"first"}, f"{pod.name} keeps the first edit")
+
+
 @scenario()
 def good_edit_with_new_template(trial: Trial) -> None:
     """The edit may need the new image, so the old Pods must not load it."""
     trial.install()
     expect_rolling_update(trial, "good", podLabels=NEW_TEMPLATE)
+    expect_unedited_old_pods(trial)
+
+
+@scenario(KUBESUP_ONLY)
+def new_template_with_env_secret(trial: Trial) -> None:
+    """Only the name of the Secret in `envFrom` changes, and the edit may need that Secret."""
+    for name in ("database-1", "database-2"):
+        trial.kubectl("create", "secret", "generic", name, f"--from-literal=DATABASE={name}")
+    trial.install(container={"envFrom": [{"secretRef": {"name": "database-1"}}]})
+    expect_rolling_update(trial, "good", container={"envFrom": [{"secretRef": {"name": "database-2"}}]})
+    expect_unedited_old_pods(trial)
+
+
+@scenario(KUBESUP_ONLY)
+def new_template_statefulset(trial: Trial) -> None:
+    trial.install(kind="StatefulSet")
+    expect_rolling_update(trial, "good", podLabels=NEW_TEMPLATE)
+    expect_unedited_old_pods(trial)
+
+
+@scenario(KUBESUP_ONLY)
+def new_template_daemonset(trial: Trial) -> None:
+    """The only node has both Pods for 10 s, which would be enough for the old Pod to load the edit."""
+    surge = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
+    trial.install(kind="DaemonSet", replicas=1, workload={"updateStrategy": surge})
+    trial.release("good", container={"readinessProbe": {"initialDelaySeconds": 10}})
+    trial.expect_gate(Gate.SUCCESS)
+    trial.expect_serving("good")
+    trial.expect(not trial.old_pods(), "the Pod is replaced")
+    expect_unedited_old_pods(trial)
+
+
+@scenario(KUBESUP_ONLY)
+def new_template_on_delete(trial: Trial) -> None:
+    """An edit alone completes in place. An edit with a new template waits until the Pods are deleted."""
+    trial.install(kind="StatefulSet", workload={"updateStrategy": {"type": "OnDelete"}})
+    expect_good_edit(trial)
+    trial.release("next", podLabels=NEW_TEMPLATE)
+    trial.expect_gate(Gate.WAITING, seconds=STALL_TIMEOUT + 2 * STABILITY_WINDOW)
+    for count, pod in enumerate(trial.original_pods, start=1):
+        trial.kubectl("delete", "pod", pod.name)
+        trial.wait_until(f"{pod.name} is replaced", lambda: len(trial.pods_that_served("next")) == count)
+        trial.wait_until("every Pod is Ready", lambda: all(each.is_ready for each in trial.pods()))
+    trial.expect_gate(Gate.SUCCESS)
+    trial.expect_serving("next")
     for pod in trial.original_pods:
-        trial.expect(trial.edits_served_by(pod) == {"first"}, f"{pod.name} keeps the first edit")
+        trial.expect("next" not in trial.edits_served_by(pod), f"{pod.name} does not load the edit of the release")
 
 
 @scenario()
