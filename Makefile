@@ -99,11 +99,6 @@ test-node-short: node-programs ## Run the README, the guides, the tests of Secre
 	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && \
 	  $(node) tests/node/stock/with-habitat.sh redis unprivileged-file redis-offline; $(call summary,$(rest_of_node))
 
-compare-short: ## Run four scenarios of make compare
-	@$(require)
-	cargo build --locked --bin kubesup
-	KUBESUP=target/debug/kubesup tests/compare/simulated_rollouts.py good-edit unhealthy-edit env-secret-with-edit signal-refused-edit
-
 compare-node-short: node-programs ## Run a subset of make compare-node
 	$(node) tests/node/compare/edits_and_binds.py --short
 
@@ -166,10 +161,6 @@ audit: ## Check the dependencies for security advisories
 	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check advisories
 
 ##@ Comparisons and benchmarks
-
-compare: build ## Compare canary rollouts with rolling updates [SCENARIOS=good-edit] [JOBS=8]
-	@$(require)
-	KUBESUP=$(binaries)/kubesup tests/compare/simulated_rollouts.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
 
 compare-node: node-programs ## Compare kubesup with plain Kubernetes on a node [SCENARIOS=typo] [JOBS=10] [KEEP=yes]
 	$(node) tests/node/compare/edits_and_binds.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)

@@ -19,7 +19,6 @@ jobs:
           - .ci/run lint
           - .ci/run test
           - .ci/run test-system
-          - .ci/run compare-short
           - .ci/run test-node-short
           - .ci/run compare-node-short
           - .ci/run compare-failover-short

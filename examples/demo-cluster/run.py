@@ -2,14 +2,10 @@
 """Runs examples/demo on a local control plane until Ctrl-C. README.md describes the environment variables."""
 
 import sys
-from pathlib import Path
 
-# These statements must precede the other imports.
+# Do not leave __pycache__ behind. This statement must precede the other imports.
 # ruff: noqa: E402
-# Do not leave __pycache__ behind.
 sys.dont_write_bytecode = True
-# The demo shares the control plane and the simulated kubelet with `make compare`.
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/compare"))
 
 import contextlib
 import ipaddress
@@ -23,6 +19,7 @@ import subprocess
 import tempfile
 import time
 from dataclasses import dataclass
+from pathlib import Path
 
 from cluster import PROGRAMS, REPOSITORY, Cluster, ClusterError, install, object_path
 from kubelet import TICK, Container, Environment, Kubelet, Pod, http_get
@@ -73,10 +70,10 @@ class DemoKubelet(Kubelet):
         super().__init__(environment, NAMESPACE)
         self._ports = ports
 
-    def _is_pending(self, pod: Pod) -> bool:
+    def _can_run(self, pod: Pod) -> bool:
         # There are no images, so other workloads cannot run.
         owners = pod.manifest["metadata"].get("ownerReferences", [])
-        return not any((owner["kind"], owner["name"]) == ("StatefulSet", "demo") for owner in owners)
+        return any((owner["kind"], owner["name"]) == ("StatefulSet", "demo") for owner in owners)
 
     def _start_container(self, pod: Pod) -> None:
         account = object_path(NAMESPACE, "ServiceAccount", pod.manifest["spec"].get("serviceAccountName", "default"))
@@ -86,15 +83,15 @@ class DemoKubelet(Kubelet):
         variables = {
             "KUBESUP_PACKAGE": str(EXAMPLE),
             "DEMO_HOST": host(pod),
-            "PATH": f"{self._environment.work_directory}:{os.environ['PATH']}",
+            "PATH": f"{self._environment.directory}:{os.environ['PATH']}",
         }
-        log = self._environment.log_directory / f"{pod.name}.log"
+        log = self._environment.directory / f"{pod.name}.log"
         pod.container = Container(self._start_supervisor(pod, kubeconfig, log, variables))
 
-    def _record_exit(self, pod: Pod, exit_code: int, reason: str) -> None:
+    def _record_exit(self, pod: Pod, exit_code: int) -> None:
         # If the user kills a supervisor, its web server must release the port, as it would in a container.
         self._environment.processes.kill_orphans(f"POD_UID={pod.uid}")
-        super()._record_exit(pod, exit_code, reason)
+        super()._record_exit(pod, exit_code)
 
     def _http_address(self, pod: Pod) -> str:
         return f"{host(pod)}:{self._ports.api}"
@@ -283,7 +280,7 @@ def run_demo(cleanup: contextlib.ExitStack) -> None:
     print("Starting etcd, the API server and the controllers...")
     cluster = Cluster(processes, directory)
     cluster.start()
-    environment = Environment(processes, cluster, Path(kubesup).resolve(), directory, directory)
+    environment = Environment(processes, cluster, Path(kubesup).resolve(), directory)
     write_wrapper(directory / "kubectl", kubectl, cluster)
     write_wrapper(directory / "kubesup", environment.kubesup, cluster)
 
