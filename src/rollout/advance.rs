@@ -1,7 +1,8 @@
 //! Decides when a group advances: its target, the target's stage, and the stable revision.
 //!
 //! Every function here is pure, and serves groups of any size. A member of a small group builds its [`Observation`]
-//! from its watches, and the planner of a large group from its survey. The numbers refer to the [rules](crate#rules).
+//! from its watches, and the planner of a large group from its survey. The *trial* is one stability window on the canary,
+//! and in a large group also on a tenth of the Pods. The numbers refer to the [rules](crate#rules).
 //!
 //! | Change | Function |
 //! |---|---|
@@ -21,7 +22,7 @@ mod tests;
 
 use std::time::Duration;
 
-pub use self::observation::{Observation, Patience, Pods, Witness};
+pub use self::observation::{MemberWait, Observation, Pods, Witness};
 use crate::{
     Canary, ConfigMapRevisionId, Event, Evidence, Failure, Group, Load, PodId, StableTemplate,
     Stage,
@@ -244,18 +245,18 @@ impl LastWindow {
         let mut lost = (group.rows.iter())
             .filter(|(id, row)| row.exit_fails && !seen.pods.is_available(**id))
             .map(|(_, row)| row);
-        match (seen.patience, &mut self) {
-            (Patience::EachMember, _) => {
+        match (seen.member_wait, &mut self) {
+            (MemberWait::EachMember, _) => {
                 if lost.next().is_some() || group.rows.values().any(|row| row.slot.is_some()) {
                     return false;
                 }
             }
-            (Patience::Once(delay), LastWindow::Open { since, .. }) => {
+            (MemberWait::Once(delay), LastWindow::Open { since, .. }) => {
                 if lost.any(|row| row.revision == group.target) {
                     *since = since.saturating_add(delay);
                 }
             }
-            (Patience::Once(_), LastWindow::Closed) => {}
+            (MemberWait::Once(_), LastWindow::Closed) => {}
         }
         (self.ends_at(seen.window, seen.reconnected_at)).is_some_and(|at| at <= seen.now)
     }

@@ -42,7 +42,7 @@ pub struct Observation<'a> {
     pub window: Duration,
     /// When every member has had time to reconnect after the last outage of the API server. `None` during an outage.
     pub reconnected_at: Option<Duration>,
-    pub patience: Patience,
+    pub member_wait: MemberWait,
     /// Whether the window starts again when evidence arrives. A planner needs that, because a report does not show how
     /// long its evidence has lasted. A member has [`Witness::verified_evidence`] instead.
     pub times_evidence: bool,
@@ -74,7 +74,7 @@ pub struct Witness {
 
 /// How long the end of a rollout waits for members that may still fail the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Patience {
+pub enum MemberWait {
     /// It waits for each slot and each unavailable member, until the [`Roster`](crate::roster::Roster) ends that wait.
     EachMember,
     /// It waits this long for all unavailable members together, because some node of a large group is always down.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{LastWindow, Observation, Patience, Pods, Witness, advance};
+use super::{LastWindow, MemberWait, Observation, Pods, Witness, advance};
 use crate::tests::fixture::Revision::{A, B};
 use crate::tests::fixture::{
     ME, NEW, PEER, Revision, THIRD, failure, stable_group, stable_row, workload,
@@ -70,7 +70,7 @@ impl Default for Case {
             may_be_fixed: false,
             window: SETTINGS.stability_window,
             reconnected_at: Some(Duration::ZERO),
-            patience: Patience::EachMember,
+            member_wait: MemberWait::EachMember,
             times_evidence: false,
         };
         Case {
@@ -84,7 +84,7 @@ impl Default for Case {
 
 impl Case {
     fn as_planner(&mut self) -> &mut Case {
-        self.seen.patience = Patience::Once(SETTINGS.timeout);
+        self.seen.member_wait = MemberWait::Once(SETTINGS.timeout);
         (self.seen.times_evidence, self.seen.has_other_writers) = (true, false);
         self.witness().verified_evidence = None;
         self

@@ -322,7 +322,7 @@ impl Member {
 
     /// Returns a rank that replaces the order of the peers. As many members share a rank as the budget allows.
     pub(super) fn rank_without_peers(&self) -> u32 {
-        let replicas = self.desired_replicas();
+        let replicas = self.group_size();
         let budget = self.config.settings.max_unavailable.of(replicas).max(1);
         let rank = self.config.long_id.lot(0, replicas.div_ceil(budget));
         u32::try_from(rank).unwrap_or(u32::MAX)

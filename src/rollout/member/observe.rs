@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Member;
-use crate::advance::{LastWindow, Observation, Patience, Success, Witness};
+use crate::advance::{LastWindow, MemberWait, Observation, Success, Witness};
 use crate::{ConfigMapRevisionId, Group, StableTemplate};
 
 impl Member {
@@ -27,7 +27,7 @@ impl Member {
             may_be_fixed: self.may_be_fixed(group),
             window: self.config.settings.stability_window,
             reconnected_at: self.reconnection.ends_at(),
-            patience: Patience::EachMember,
+            member_wait: MemberWait::EachMember,
             times_evidence: false,
         }
     }

@@ -1,7 +1,7 @@
 //! Answers the questions that a member's rules ask about the other members.
 //!
 //! A member of a small group watches every peer. A member of a large group knows only which *kinds* of members are
-//! available, so it can neither name nor count them. Each question therefore has an answer for both sources.
+//! available, so it can neither name nor count them. A question that needs a count then returns `None`.
 
 #[cfg(test)]
 mod tests;
@@ -31,7 +31,8 @@ enum Source<'a> {
     Watch(&'a Roster),
     Planner {
         overview: &'a Overview,
-        /// The rows that the small group has left, until their members have written a report.
+        /// The rows that the small group has left, until their members have written a report. Those members count
+        /// as available, because the planner has not published any examples yet.
         leftovers: &'a BTreeMap<PodId, Row>,
     },
 }

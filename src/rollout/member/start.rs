@@ -45,7 +45,7 @@ pub enum UseLatest {
     /// This Pod already has it.
     InUse,
     /// It has passed its canary, has repaired the canary, or was promoted.
-    Accepted,
+    Passed,
     /// This Pod has a new template, which must fail with a bad edit, so that its release fails.
     Release,
     /// No working Pod tries it first.
@@ -145,7 +145,7 @@ fn preference(facts: &Facts<'_>, latest: ConfigMapRevisionId) -> Preference {
 /// A Pod of a new template must fail with a bad edit, so that its release fails. That no longer applies after the update,
 /// if the edit has passed its canary or has arrived later.
 fn may_alternate(facts: &Facts<'_>, group: &Group, latest: ConfigMapRevisionId) -> bool {
-    if facts.stable_template.is_some() || facts.own_copy.is_some() {
+    if facts.template_if_stable.is_some() || facts.own_copy.is_some() {
         return true;
     }
     if group.target == latest && group.failure().is_some() {
@@ -167,9 +167,9 @@ fn preference_for_edit(
         return Preference::Latest(UseLatest::InUse);
     }
     if stage == Some(&Stage::Promoted) {
-        return Preference::Latest(UseLatest::Accepted);
+        return Preference::Latest(UseLatest::Passed);
     }
-    let Some(template) = facts.stable_template else {
+    let Some(template) = facts.template_if_stable else {
         // The container has restarted, and a later release is about to replace its Pod.
         if facts.own_copy.is_some() && !facts.has_newest_template {
             return Preference::Fallback(AvoidLatest::OtherTemplate);
@@ -180,7 +180,7 @@ fn preference_for_edit(
         return Preference::Fallback(AvoidLatest::OtherTemplate);
     }
     if stage.is_some_and(|it| *it != Stage::Canary) {
-        return Preference::Latest(UseLatest::Accepted);
+        return Preference::Latest(UseLatest::Passed);
     }
     // In a group whose containers keep exiting, no canary will begin.
     let expects_canary = facts.has_canary_candidate && !facts.has_restarted;

@@ -68,7 +68,7 @@ pub enum Judgment {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
     /// The program worked before or after it received the revision in place.
-    Witness,
+    HasWorked,
     /// The revision was rejected or refused, and the program still works with its previous files.
     Refused,
     /// The program was down, but the symptom does not depend on that.
@@ -107,7 +107,7 @@ pub fn judge(cause: Cause, facts: &Facts<'_>) -> Judgment {
             if may_lack_quorum(cause, facts.has_restarting_peer) && !facts.has_failed {
                 return Judgment::Ignored(Doubt::MayLackQuorum);
             }
-            return Judgment::Fails(Proof::Witness);
+            return Judgment::Fails(Proof::HasWorked);
         }
         Exposure::InPlace(prior_health) => Some(prior_health),
         Exposure::Untested => None,

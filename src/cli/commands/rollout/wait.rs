@@ -100,14 +100,18 @@ async fn poll(
             let pod = Box::pin(group.unready_pod(&report)).await;
             waiter.record_diagnosis(pod, report.is_large, started.elapsed());
         }
-        if queries.audit {
-            audit_error = group.request_audit().await.err();
-        }
 
         let Decision { show, next } = waiter.decide(poll, read_at, started.elapsed());
         match show {
             Show::Nothing => {}
-            Show::Progress { unready, elapsed } => {
+            Show::Progress {
+                unready,
+                elapsed,
+                needs_audit,
+            } => {
+                if needs_audit {
+                    audit_error = group.request_audit().await.err();
+                }
                 report.details.unready = unready;
                 // A group that is about to become large has this problem for a moment, so only `End` reports it.
                 (report.summary.problems).retain(|it| !matches!(it, Problem::TooManyMembers(_)));

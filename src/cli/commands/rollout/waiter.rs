@@ -1,7 +1,10 @@
 //! Decides what `kubesup rollout status --wait` does after each poll, without any I/O.
 //!
-//! [`Summary::verdict`](kubesup_rollout::Summary::verdict) decides the result. This file adds the time limits. For each
-//! [`Poll`], perform the [`Waiter::queries`], and then follow [`Waiter::decide`]. Each time is relative to the first poll.
+//! [`Summary::verdict`](kubesup_rollout::Summary::verdict) decides the result. This file adds the time limits, and
+//! [`UnreadyPod::has_failed`] has those for a Pod that is not ready. The caller enforces `--timeout`.
+//!
+//! For each [`Poll`], perform the [`Waiter::queries`], and then follow [`Waiter::decide`].
+//! Each time is relative to the first poll.
 
 #[cfg(test)]
 mod tests;
@@ -86,8 +89,6 @@ pub(super) struct Queries {
     pub(super) changed_keys: bool,
     /// Find a Pod that is not ready, and pass it to [`Waiter::record_diagnosis`].
     pub(super) diagnosis: bool,
-    /// Ask the members of a large group to repair their reports.
-    pub(super) audit: bool,
 }
 
 /// The command's response to a poll.
@@ -105,6 +106,8 @@ pub(super) enum Show {
         unready: Option<UnreadyPod>,
         /// How long the current step has lasted.
         elapsed: Duration,
+        /// Whether the command first asks the members of a large group to repair their reports.
+        needs_audit: bool,
     },
     Rejection(TemporaryRejection),
 }
@@ -134,7 +137,7 @@ pub(super) enum End {
 
 /// The timers of one command.
 pub(super) struct Waiter {
-    /// A poll that begins before this time has no result.
+    /// The command ignores the result of a poll that begins before this time.
     earliest: Duration,
     /// The revision whose changed keys have been printed.
     announced: Option<ConfigMapRevisionId>,
@@ -174,7 +177,6 @@ impl Waiter {
         Queries {
             changed_keys,
             diagnosis: self.unready.is_due(progress.is_large, elapsed, now),
-            audit: self.audits.is_due(&progress.missing_reports, now),
         }
     }
 
@@ -231,6 +233,7 @@ impl Waiter {
         let show = Show::Progress {
             unready: self.unready.pod().cloned(),
             elapsed: self.step.track(Some(progress.step), now),
+            needs_audit: self.audits.is_due(&progress.missing_reports, now),
         };
         let silent_for = self.silent_pod.track(progress.silent_pod.clone(), now);
         let next = match (progress.exceeded_deadline, progress.silent_pod) {

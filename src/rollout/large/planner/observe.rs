@@ -2,7 +2,7 @@
 
 use super::trial::Trial;
 use super::{Host, Situation};
-use crate::advance::{Observation, Patience, Pods, Witness};
+use crate::advance::{MemberWait, Observation, Pods, Witness};
 use crate::large::census::{Census, Entry};
 use crate::{Group, Outcome, Row, StableTemplate};
 
@@ -40,7 +40,7 @@ pub fn observe<'a>(group: &Group, situation: &Situation<'a>, host: &Host<'_>) ->
         may_be_fixed: false,
         window: windows.max().unwrap_or(host.settings.stability_window),
         reconnected_at: host.reconnected_at,
-        patience: Patience::Once(host.settings.timeout),
+        member_wait: MemberWait::Once(host.settings.timeout),
         times_evidence: true,
     }
 }

@@ -58,16 +58,16 @@ fn idle_rows_of_small_group_serve_as_examples() {
 
 #[test]
 fn signaled_example_makes_phase_unconfirmed() {
-    let phase = |revision| {
+    let has_phase = |revision, phase| {
         let row = Row {
             revision,
             outcome: Outcome::Signaled,
             ..stable_row()
         };
-        ask(&[row], &BTreeMap::new(), false, |it| it.phase())
+        ask(&[row], &BTreeMap::new(), false, |it| it.phase() == phase)
     };
-    assert_eq!(phase(A.id()), RolloutPhase::Unconfirmed);
-    assert_eq!(phase(B.id()), RolloutPhase::Complete);
+    assert!(has_phase(A.id(), RolloutPhase::Unconfirmed));
+    assert!(has_phase(B.id(), RolloutPhase::Complete));
 }
 
 #[test]

@@ -45,7 +45,7 @@ pub struct Facts<'a> {
     pub awaits_workload: bool,
     pub workload_template: Option<TemplateId>,
     /// The stable revision's template, if this Pod has that template.
-    pub stable_template: Option<TemplateId>,
+    pub template_if_stable: Option<TemplateId>,
     pub has_newest_template: bool,
     /// Whether the latest revision arrived with a template that the workload no longer has.
     pub is_undone: bool,
@@ -106,7 +106,7 @@ impl Member {
             failed_start: self.failed_start,
             awaits_workload: self.owner.is_none() && now < self.workload_timeout_at(),
             workload_template: self.workload().map(|it| it.template),
-            stable_template: self.stable_template(),
+            template_if_stable: self.stable_template(),
             has_newest_template: self.is_newest(self.template),
             is_undone: self.is_undone(),
             group: self.group(),

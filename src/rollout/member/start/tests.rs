@@ -1,9 +1,7 @@
 //! Tests each rule of the starting revision. Each row changes the facts of a new Pod in a group in which `A` is stable.
 
 use super::AvoidLatest::{AwaitsCanary, CannotStart, Failed, OtherTemplate};
-use super::UseLatest::{
-    Accepted, FallbackCannotStart, InUse, NoCanary, NoEdit, NoFallback, Release,
-};
+use super::UseLatest::{FallbackCannotStart, InUse, NoCanary, NoEdit, NoFallback, Passed, Release};
 use super::facts::{Facts, Fallback};
 use super::{Missing, Start, awaits_stored_copy, decide};
 use crate::tests::assert_table;
@@ -34,7 +32,7 @@ impl Default for Case {
                 failed_start: None,
                 awaits_workload: false,
                 workload_template: Some(TemplateId::of(OLD)),
-                stable_template: Some(TemplateId::of(OLD)),
+                template_if_stable: Some(TemplateId::of(OLD)),
                 has_newest_template: true,
                 is_undone: false,
                 group: None,
@@ -75,7 +73,7 @@ impl Case {
     /// This Pod has a new template, which has arrived together with `B`.
     fn release(&mut self) -> &mut Case {
         self.edit(Stage::Canary).with(|it| {
-            (it.stable_template, it.workload_template) = (None, Some(TemplateId::of(NEW)));
+            (it.template_if_stable, it.workload_template) = (None, Some(TemplateId::of(NEW)));
         })
     }
 
@@ -118,7 +116,7 @@ fn start_waits_for_inputs_that_it_needs() {
         ("no workload, no edit", |c| c.facts.awaits_workload = true, Start::Latest(NoEdit)),
         ("no workload, edit", |c| c.edit(Stage::Proven).facts.awaits_workload = true, Start::Wait(Missing::Workload)),
         ("no workload, outage",
-            |c| _ = c.edit(Stage::Proven).with(|it| (it.awaits_workload, it.is_live) = (true, false)), Start::Latest(Accepted)),
+            |c| _ = c.edit(Stage::Proven).with(|it| (it.awaits_workload, it.is_live) = (true, false)), Start::Latest(Passed)),
         ("unread copy", |c| c.failed_edit().facts.fallback = Fallback::Unread, Start::Wait(Missing::StoredCopy)),
         ("unreadable copy",
             |c| _ = c.failed_edit().with(|it| (it.fallback, it.has_request_error) = (Fallback::Unread, true)), Start::Latest(NoFallback)),
@@ -141,8 +139,8 @@ fn edit_is_used_once_it_has_passed_canary() {
         ("unusable state", |c| c.edit(Stage::Canary).facts.is_state_usable = false, Start::Latest(NoCanary)),
         ("already attempted", |c| c.edit(Stage::Canary).facts.attempted = Some(B.id()), Start::Latest(InUse)),
         ("own copy", |c| c.edit(Stage::Canary).facts.own_copy = Some(B.id()), Start::Latest(InUse)),
-        ("repairing", |c| _ = c.edit(Stage::Repairing), Start::Latest(Accepted)),
-        ("proven", |c| _ = c.edit(Stage::Proven), Start::Latest(Accepted)),
+        ("repairing", |c| _ = c.edit(Stage::Repairing), Start::Latest(Passed)),
+        ("proven", |c| _ = c.edit(Stage::Proven), Start::Latest(Passed)),
         ("failed", |c| _ = c.failed_edit(), Start::Fallback(Failed)),
         ("failed, no group", |c| c.failed_edit().group = None, Start::Fallback(Failed)),
     ]);
@@ -154,7 +152,7 @@ fn edit_belongs_to_its_template() {
     assert_table(Case::decide, &[
         ("new template", |c| _ = c.release(), Start::Latest(Release)),
         ("old template", |c| c.edit(Stage::Proven).facts.workload_template = Some(TemplateId::of(NEW)), Start::Fallback(OtherTemplate)),
-        ("old template, promoted", |c| c.edit(Stage::Promoted).facts.workload_template = Some(TemplateId::of(NEW)), Start::Latest(Accepted)),
+        ("old template, promoted", |c| c.edit(Stage::Promoted).facts.workload_template = Some(TemplateId::of(NEW)), Start::Latest(Passed)),
         ("undone", |c| c.edit(Stage::Proven).facts.is_undone = true, Start::Fallback(OtherTemplate)),
         ("superseded template", |c| c.release().facts.has_newest_template = false, Start::Latest(Release)),
         ("superseded template, own copy",

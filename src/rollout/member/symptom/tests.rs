@@ -4,7 +4,7 @@ use super::Doubt::{
     Decided, MayLackQuorum, NoAlternative, NoWitness, Recovering, Replaced, Updating,
 };
 use super::Judgment::{Fails, Ignored};
-use super::Proof::{Conclusive, Overdue, Refused, Witness};
+use super::Proof::{Conclusive, HasWorked, Overdue, Refused};
 use super::{Exposure, Facts, Judgment, judge, prevents_start};
 use crate::Cause::{Exit, Health, Rejected, Reload};
 use crate::member::state::{ContainerHistory, PriorHealth};
@@ -104,7 +104,7 @@ impl Case {
 #[test]
 #[rustfmt::skip]
 fn member_that_worked_fails_edit() {
-    let fails = Fails(Witness);
+    let fails = Fails(HasWorked);
     assert_table(Case::judge, &[
         ("canary", |_| {}, [fails; 4]),
         ("after the canary", |c| _ = c.stage(Stage::Proven), [fails; 4]),
@@ -153,7 +153,7 @@ fn untested_program_fails_only_edit_that_it_refuses() {
 fn member_that_is_alone_judges_without_peers() {
     let conclusive = Fails(Conclusive);
     assert_table(Case::judge, &[
-        ("working", |c| _ = c.is_alone(), [Fails(Witness); 4]),
+        ("working", |c| _ = c.is_alone(), [Fails(HasWorked); 4]),
         ("down", |c| _ = c.is_alone().was(PriorHealth::Unhealthy), [conclusive, conclusive, conclusive, Ignored(NoWitness)]),
         ("overdue", |c| _ = c.is_alone().is_overdue(), [conclusive, conclusive, conclusive, Fails(Overdue)]),
         ("no rollback", |c| c.is_alone().facts.can_return = false, [Ignored(NoAlternative); 4]),

@@ -175,6 +175,7 @@ fn unready_pod_ends_wait_only_if_it_blocks_change() {
     let shown = Show::Progress {
         unready: Some(down_pod(None)),
         elapsed: secs(7),
+        needs_audit: false,
     };
     assert_eq!(harmless.0[7].1.show, shown);
     assert_eq!(harmless.end(), None);
@@ -211,5 +212,14 @@ fn each_revision_is_announced_once() {
 #[test]
 fn missing_report_causes_audits() {
     let poll = |_| progressing(|it| it.missing_reports = vec![PodId::long("web-0")]);
-    assert_eq!(run(poll, None).seconds(|it, _| it.audit), [5, 25, 65, 145]);
+    assert_eq!(
+        run(poll, None).seconds(|_, it| matches!(
+            it.show,
+            Show::Progress {
+                needs_audit: true,
+                ..
+            }
+        )),
+        [5, 25, 65, 145]
+    );
 }
