@@ -16,7 +16,7 @@
 //! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
-//! | `others` | What the member knows about the other members, in a small or a large group. |
+//! | `peer_view` | What the member knows about the other members, in a small or a large group. |
 //! | `large` | How the member reports to a large group. |
 
 mod choose;
@@ -24,7 +24,7 @@ mod copies;
 mod fail;
 mod large;
 mod observe;
-mod others;
+mod peer_view;
 mod plan;
 mod reconnection;
 mod report;
@@ -43,7 +43,7 @@ use std::time::Duration;
 use self::choose::Decision;
 use self::copies::Copies;
 use self::large::Large;
-use self::others::Others;
+use self::peer_view::PeerView;
 use self::reconnection::Reconnection;
 pub use self::reconnection::{MAX_RECONNECT_DELAY, RECONNECT_DELAY_FACTOR};
 use self::retry::Retries;
@@ -304,7 +304,7 @@ impl Member {
 
     /// Returns the phase of the group's target.
     pub fn phase(&self) -> Option<RolloutPhase> {
-        self.others().map(Others::phase)
+        self.peer_view().map(PeerView::phase)
     }
 
     /// Returns whether the planned restart in [`Local::wants_restart`] may begin.
@@ -473,7 +473,7 @@ impl Member {
         let is_leading = self.local.promotion == Some(Promotion::Promoted)
             && self.state.attempt().is_some_and(Attempt::has_worked);
         track(&mut self.since.promoted, is_leading, now);
-        self.has_failed_promotion &= !self.others().is_some_and(Others::has_verified_leader)
+        self.has_failed_promotion &= !self.peer_view().is_some_and(PeerView::has_verified_leader)
             && !self.has_led_for_window(now);
         self.track_replacement(now);
         self.track_slot(now);
@@ -755,14 +755,14 @@ impl Member {
     /// Returns whether another member of the newest Pod template is available without the target.
     fn has_working_peer(&self) -> bool {
         self.group().is_some_and(|group| {
-            (self.others_in(group))
+            (self.peer_view_in(group))
                 .any_available(|it| it.revision != group.target && self.is_newest(it.template))
         })
     }
 
     /// Returns whether another member is available, and its program has worked with the revision of this member.
     fn has_repaired_peer(&self) -> bool {
-        self.others().is_some_and(|others| {
+        self.peer_view().is_some_and(|others| {
             others.any_available(|it| {
                 Some(it.revision) == self.attempted()
                     && matches!(it.outcome, Outcome::Applied | Outcome::Signaled)
@@ -772,7 +772,7 @@ impl Member {
 
     /// Returns whether any Pod of the group is available, including this one.
     fn has_available_pod(&self) -> bool {
-        (self.others()).is_some_and(|it| self.is_available() || it.has_available_pod())
+        (self.peer_view()).is_some_and(|it| self.is_available() || it.has_available_pod())
     }
 
     /// Returns whether a Pod with this [`Row::template`] has the newest template. Outside an update, all Pods have it.

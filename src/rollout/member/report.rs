@@ -24,7 +24,7 @@ impl Member {
         let (reported, mut results) = self.local.results?;
         results.has_failed_start = self.failed_start == Some(revision);
         results.is_revert = (self.group())
-            .is_some_and(|it| it.target == revision && self.others_in(it).is_revert());
+            .is_some_and(|it| it.target == revision && self.peer_view_in(it).is_revert());
         (reported == revision).then(|| results.evidence())
     }
 

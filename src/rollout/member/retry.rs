@@ -99,7 +99,7 @@ impl Member {
     ///
     /// A fix for a lost quorum works only once a majority has it. Single retries go first, because they risk less.
     pub(super) fn may_join_retry(&self, group: &Group, now: Duration) -> bool {
-        let retrying = self.others_in(group).with_target();
+        let retrying = self.peer_view_in(group).with_target();
         is_due(self.join_retry_at(), now)
             && !self.has_available_pod()
             && retrying.is_some_and(|it| (1..=self.desired_replicas() / 2).contains(&it))
@@ -184,7 +184,7 @@ impl Member {
         let Some(failure) = group.failure() else {
             return false;
         };
-        let others = self.others_in(group);
+        let others = self.peer_view_in(group);
         // The Secret that has broken a Pod may have been the only cause. That Pod's container can be down, so any
         // member decides when it reports the next Secret. A Secret that the Pod has already reported is no fix.
         let is_reported = |row: &Row| row.secrets == self.local.secrets_id;

@@ -61,7 +61,7 @@ pub enum Exposure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Judgment {
     Fails(Proof),
-    Ignored(Doubt),
+    Ignored(Dismissal),
 }
 
 /// The reason why a symptom fails the revision.
@@ -79,7 +79,7 @@ pub enum Proof {
 
 /// The reason why a symptom fails nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doubt {
+pub enum Dismissal {
     /// The member would return to the same revision, or has no other.
     NoAlternative,
     /// A newer edit has replaced the revision on disk.
@@ -98,14 +98,14 @@ pub enum Doubt {
 
 /// Returns whether the symptom fails the attempted revision. The first rule that applies decides.
 pub fn judge(cause: Cause, facts: &Facts<'_>) -> Judgment {
-    if let Some(doubt) = immunity(facts) {
-        return Judgment::Ignored(doubt);
+    if let Some(dismissal) = immunity(facts) {
+        return Judgment::Ignored(dismissal);
     }
     let prior_health = match facts.exposure {
-        Exposure::Recovery => return Judgment::Ignored(Doubt::Recovering),
+        Exposure::Recovery => return Judgment::Ignored(Dismissal::Recovering),
         Exposure::InPlace(PriorHealth::Working) => {
             if may_lack_quorum(cause, facts.has_restarting_peer) && !facts.has_failed {
-                return Judgment::Ignored(Doubt::MayLackQuorum);
+                return Judgment::Ignored(Dismissal::MayLackQuorum);
             }
             return Judgment::Fails(Proof::HasWorked);
         }
@@ -114,38 +114,38 @@ pub fn judge(cause: Cause, facts: &Facts<'_>) -> Judgment {
     };
     if !facts.is_alone {
         if !facts.group.is_some_and(|it| it.can_fail(facts.revision)) {
-            return Judgment::Ignored(Doubt::Decided);
+            return Judgment::Ignored(Dismissal::Decided);
         }
         if facts.is_updating {
-            return Judgment::Ignored(Doubt::Updating);
+            return Judgment::Ignored(Dismissal::Updating);
         }
     }
     match (cause, prior_health) {
         (Cause::Rejected | Cause::Reload, _) if facts.is_healthy => Judgment::Fails(Proof::Refused),
-        (_, None) => Judgment::Ignored(Doubt::NoWitness),
+        (_, None) => Judgment::Ignored(Dismissal::NoWitness),
         (Cause::Rejected, _) | (Cause::Exit, Some(PriorHealth::Unready)) => {
             Judgment::Fails(Proof::Conclusive)
         }
         // No other Pod can test the edit.
         (Cause::Exit | Cause::Reload, _) if facts.is_alone => Judgment::Fails(Proof::Conclusive),
         _ if facts.is_overdue && !has_better_witness(facts) => Judgment::Fails(Proof::Overdue),
-        _ => Judgment::Ignored(Doubt::NoWitness),
+        _ => Judgment::Ignored(Dismissal::NoWitness),
     }
 }
 
 /// Returns why no symptom counts against the revision, or `None` if one can.
-pub fn immunity(facts: &Facts<'_>) -> Option<Doubt> {
+pub fn immunity(facts: &Facts<'_>) -> Option<Dismissal> {
     if facts.is_alone {
         if !facts.can_return {
-            return Some(Doubt::NoAlternative);
+            return Some(Dismissal::NoAlternative);
         }
-        return (!facts.is_written).then_some(Doubt::Replaced);
+        return (!facts.is_written).then_some(Dismissal::Replaced);
     }
     if facts.is_copy {
-        return Some(Doubt::NoAlternative);
+        return Some(Dismissal::NoAlternative);
     }
     let group = facts.group.filter(|it| it.target == facts.revision)?;
-    matches!(group.stage, Stage::Promoted | Stage::Unconfirmed).then_some(Doubt::Decided)
+    matches!(group.stage, Stage::Promoted | Stage::Unconfirmed).then_some(Dismissal::Decided)
 }
 
 /// Returns whether another member's restart can explain the symptom.

@@ -87,7 +87,7 @@ impl Member {
 
     /// The part of [`Member::turn`] for rule 7: one member retries a failed edit, and others join it later.
     fn retry_turn(&self, group: &Group, now: Duration) -> Option<Turn> {
-        let canary = self.others_in(group).unavailable_canary();
+        let canary = self.peer_view_in(group).unavailable_canary();
         let has_other_canary = canary.is_some_and(|row| self.is_newest(row.template));
         if has_other_canary && !self.may_join_retry(group, now) {
             return None;
@@ -127,7 +127,7 @@ impl Member {
             return false;
         };
         let is_revert =
-            next == group.stable || (next == group.target && self.others_in(group).is_revert());
+            next == group.stable || (next == group.target && self.peer_view_in(group).is_revert());
         self.attempted() != Some(next) && (self.is_return(next) || is_revert)
     }
 }

@@ -227,7 +227,7 @@ impl Member {
 
     pub(in crate::member) fn room(&self, group: &Group) -> Room {
         let is_updating = self.is_workload_updating();
-        match self.others_in(group).capacity(self.desired_replicas()) {
+        match self.peer_view_in(group).capacity(self.desired_replicas()) {
             Some(capacity) => capacity.room(is_updating),
             None => Room::of_wave(self.large.access(), &self.facts(), is_updating),
         }
@@ -248,6 +248,6 @@ impl Member {
     }
 
     pub(in crate::member) fn floor(&self, group: &Group) -> SecretFloor {
-        self.others_in(group).floor(self.desired_replicas())
+        self.peer_view_in(group).floor(self.desired_replicas())
     }
 }

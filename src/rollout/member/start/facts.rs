@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::client::Watch;
 use crate::member::Member;
-use crate::member::others::Others;
+use crate::member::peer_view::PeerView;
 use crate::member::state::ContainerHistory;
 use crate::{ConfigMapRevision, ConfigMapRevisionId, Group, TemplateId};
 
@@ -90,7 +90,7 @@ impl Facts<'_> {
 
 impl Member {
     pub(in crate::member) fn start_facts(&self, now: Duration) -> Facts<'_> {
-        let (wanted, others) = (self.latest().or(self.attempted()), self.others());
+        let (wanted, others) = (self.latest().or(self.attempted()), self.peer_view());
         Facts {
             is_alone: self.is_alone(),
             is_new: self.history == ContainerHistory::New,
@@ -114,7 +114,7 @@ impl Member {
             is_live: *self.client.watch() == Watch::Live,
             is_state_usable: self.usable_group().is_some(),
             has_request_error: self.client.error().is_some(),
-            has_working_canary: others.is_some_and(Others::has_working_canary),
+            has_working_canary: others.is_some_and(PeerView::has_working_canary),
             has_canary_candidate: others
                 .is_some_and(|others| others.any_available(|it| Some(it.revision) != wanted)),
             has_working_peer: self.has_working_peer(),

@@ -1,6 +1,6 @@
 //! Tests each rule about a symptom. Each row changes the facts of a working canary that has received the edit `B`.
 
-use super::Doubt::{
+use super::Dismissal::{
     Decided, MayLackQuorum, NoAlternative, NoWitness, Recovering, Replaced, Updating,
 };
 use super::Judgment::{Fails, Ignored};

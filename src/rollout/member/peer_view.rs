@@ -1,7 +1,7 @@
-//! Answers the questions that a member's rules ask about the other members.
+//! Provides the facts about the other members that a member's rules need.
 //!
 //! A member of a small group watches every peer. A member of a large group knows only which *kinds* of members are
-//! available, so it can neither name nor count them. A question that needs a count then returns `None`.
+//! available, so it can neither name nor count them. A method that needs a count then returns `None`.
 
 #[cfg(test)]
 mod tests;
@@ -19,7 +19,7 @@ use crate::{
 
 /// One member's knowledge of the other members.
 #[derive(Debug, Clone, Copy)]
-pub struct Others<'a> {
+pub struct PeerView<'a> {
     me: &'a MemberConfig,
     /// In a large group, this has only the member's own row.
     group: &'a Group,
@@ -39,12 +39,12 @@ enum Source<'a> {
 
 impl Member {
     /// Returns the other members of the last known group.
-    pub(super) fn others(&self) -> Option<Others<'_>> {
-        Some(self.others_in(self.group()?))
+    pub(super) fn peer_view(&self) -> Option<PeerView<'_>> {
+        Some(self.peer_view_in(self.group()?))
     }
 
     /// Returns the other members of a group that can already have the changes of the next write.
-    pub(super) fn others_in<'a>(&'a self, group: &'a Group) -> Others<'a> {
+    pub(super) fn peer_view_in<'a>(&'a self, group: &'a Group) -> PeerView<'a> {
         let source = match self.client.state().large() {
             Some((stored, waves)) => Source::Planner {
                 overview: &waves.overview,
@@ -52,7 +52,7 @@ impl Member {
             },
             None => Source::Watch(&self.roster),
         };
-        Others {
+        PeerView {
             me: &self.config,
             group,
             source,
@@ -60,7 +60,7 @@ impl Member {
     }
 }
 
-impl<'a> Others<'a> {
+impl<'a> PeerView<'a> {
     /// Returns whether an available member matches. In a large group, this member can also match.
     pub fn any_available(self, matches: impl Fn(Example) -> bool) -> bool {
         match self.source {

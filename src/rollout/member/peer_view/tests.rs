@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Others, Source};
+use super::{PeerView, Source};
 use crate::large::{Era, Example};
 use crate::member::slot::facts::SecretFloor;
 use crate::tests::fixture::Revision::{A, B};
@@ -14,14 +14,14 @@ fn ask<T>(
     examples: &[Row],
     leftovers: &BTreeMap<PodId, Row>,
     is_harmed: bool,
-    question: impl Fn(Others<'_>) -> T,
+    question: impl Fn(PeerView<'_>) -> T,
 ) -> T {
     let (me, mut group) = (member_config(), stable_group());
     group.rows.insert(me.id, stable_row());
     let mut overview = Waves::new(Era::new(me.long_id, "1"), &group, workload()).overview;
     overview.examples = examples.iter().map(Example::of).collect();
     overview.is_harmed = is_harmed;
-    question(Others {
+    question(PeerView {
         me: &me,
         group: &group,
         source: Source::Planner {
@@ -34,7 +34,7 @@ fn ask<T>(
 #[test]
 fn examples_are_never_counted_as_pods() {
     let (examples, none) = ([stable_row(); 5], BTreeMap::new());
-    let counts = |it: Others<'_>| (it.floor(3), it.capacity(3), it.with_target());
+    let counts = |it: PeerView<'_>| (it.floor(3), it.capacity(3), it.with_target());
     let answers = [false, true].map(|is_harmed| ask(&examples, &none, is_harmed, counts));
     let floors = [SecretFloor::Met, SecretFloor::Missed];
     assert_eq!(answers, floors.map(|floor| (floor, None, None)));
@@ -48,7 +48,7 @@ fn idle_rows_of_small_group_serve_as_examples() {
             ..stable_row()
         };
         let leftovers = [(PodId::of(pod), row)].into();
-        let question = |others: Others<'_>| others.any_available(|it| it.revision == A.id());
+        let question = |others: PeerView<'_>| others.any_available(|it| it.revision == A.id());
         ask(&[], &leftovers, false, question)
     };
     assert!(has_stable(PEER, None));
@@ -74,7 +74,8 @@ fn signaled_example_makes_phase_unconfirmed() {
 fn only_failed_pod_retries_after_secret() {
     let answers = |pod| {
         let failure = failure(pod, Cause::Rejected);
-        let question = |it: Others<'_>| (it.is_responsible_for(&failure), it.row_of(pod).is_some());
+        let question =
+            |it: PeerView<'_>| (it.is_responsible_for(&failure), it.row_of(pod).is_some());
         ask(&[stable_row()], &BTreeMap::new(), false, question)
     };
     assert_eq!(answers(ME), (true, true));
