@@ -1,4 +1,4 @@
-//! Finds the symptoms of the program, and fails its revision if [`symptom::judge`] says that one counts.
+//! Finds the symptoms of the program, and fails its revision if [`symptom::judge`] counts one of them.
 //!
 //! A killed container cannot decide. During an attempt, the member therefore records whether an exit counts, in its row
 //! or its [`Handover`](crate::Handover), and the next container acts on that record.

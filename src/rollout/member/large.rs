@@ -1,7 +1,7 @@
 //! Connects a member to a [large group](crate::large).
 //!
 //! A member of a large group watches neither its peers nor, for long, its workload. This file derives its own row, its
-//! readiness and the workload from other sources. [`PeerView`](super::peer_view::PeerView) answers for the other members.
+//! readiness and the workload from other sources. [`PeerView`](super::peer_view::PeerView) describes the others.
 //!
 //! | Module | Decision |
 //! |---|---|

@@ -22,7 +22,11 @@ impl Member {
                 || self.roster.available() < self.desired_replicas(),
             latest,
             fresh_latest: latest.filter(|it| self.client.fresh_revision() == Some(*it)),
-            due_edit: latest.filter(|_| self.edit_due_at() <= now),
+            due_edit: if self.edit_due_at() <= now {
+                latest
+            } else {
+                None
+            },
             passed_trial: self.passed_trial(now),
             may_be_fixed: self.may_be_fixed(group),
             window: self.config.settings.stability_window,
@@ -51,7 +55,11 @@ impl Member {
 
     /// Returns the attempted revision if it has passed a stability window on this member.
     fn passed_trial(&self, now: Duration) -> Option<ConfigMapRevisionId> {
-        self.attempted().filter(|_| self.has_passed_window(now))
+        if self.has_passed_window(now) {
+            self.attempted()
+        } else {
+            None
+        }
     }
 
     /// Returns how the member has received the target, if the target works on it. Returns `None` for a member that has

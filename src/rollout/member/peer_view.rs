@@ -100,8 +100,10 @@ impl<'a> PeerView<'a> {
             // The planner of a large group opens no wave for a retry while there is such a canary.
             return None;
         };
-        let is_lost = canary.pod != self.me.id && !roster.is_available(canary.pod);
-        self.group.rows.get(&canary.pod).filter(|_| is_lost)
+        if canary.pod == self.me.id || roster.is_available(canary.pod) {
+            return None;
+        }
+        self.group.rows.get(&canary.pod)
     }
 
     /// Returns how many other members have the target, or `None` in a large group.

@@ -51,7 +51,7 @@ pub struct Facts<'a> {
 pub enum Exposure {
     /// The member is leaving or retrying a failed revision.
     Recovery,
-    /// The container started with the revision, or the revision is the own copy.
+    /// The container started with the revision, or the revision is the member's own copy.
     Untested,
     /// The program received it in place, and had this health. A program that has worked with it counts as working.
     InPlace(PriorHealth),

@@ -81,7 +81,7 @@ impl UnreadyTracker {
 
     /// Returns that Pod if it has been down for too long.
     pub(super) fn failed_pod(&self) -> Option<&UnreadyPod> {
-        self.pod().filter(|_| self.has_failed)
+        if self.has_failed { self.pod() } else { None }
     }
 
     /// Stores the Pod with its last known output, and returns the time until the next query.

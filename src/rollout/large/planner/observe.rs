@@ -13,12 +13,17 @@ pub fn observe<'a>(group: &Group, situation: &Situation<'a>, host: &Host<'_>) ->
     let missing = (workload.replicas).saturating_sub(census.count(Entry::is_available));
     let windows = group.rows.values().map(|row| row.settings.stability_window);
     let witness = |row: &Row| {
-        let (hash, id) = (row.template_hash, workload.template);
+        let template = match row.template_hash {
+            Some(hash) if !situation.is_updating() => Some(StableTemplate {
+                hash,
+                id: workload.template,
+            }),
+            _ => None,
+        };
         Witness {
             revision: row.revision,
             load: row.load,
-            template: (hash.filter(|_| !situation.is_updating()))
-                .map(|hash| StableTemplate { hash, id }),
+            template,
             fails_check: false,
             is_first_revision: false,
             verified_evidence: None,

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use crate::id::Digest;
 use crate::large::{Access, Era, Host, Permit, Planner, PlannerRole, Report, ShardPatch, Wave};
+pub use crate::tests::fixture::stable_row;
 use crate::tests::{SETTINGS, config_maps};
 use crate::{
-    CheckResult, ConfigMapRevision, ConfigMapRevisionId, Evidence, Group, Load, MaxUnavailable,
-    Outcome, Peer, PodId, Request, RolloutPhase, RolloutState, Row, SecretsId, Shard, ShardId,
-    SizeLimit, Slot, StableTemplate, Stage, Summary, Survey, TemplateHash, TemplateId, Verdict,
-    Waves, Workload, WorkloadKind, WorkloadRef,
+    ConfigMapRevision, ConfigMapRevisionId, Evidence, Group, MaxUnavailable, Outcome, Peer, PodId,
+    Request, RolloutPhase, RolloutState, Row, SecretsId, Shard, ShardId, SizeLimit, Slot,
+    StableTemplate, Stage, Summary, Survey, TemplateHash, TemplateId, Verdict, Waves, Workload,
+    WorkloadKind, WorkloadRef,
 };
 
 /// How long a change takes on one member.
@@ -22,28 +23,6 @@ pub fn revision(name: &str) -> ConfigMapRevision {
 
 pub fn era() -> Era {
     Era::new(PodId::of("first"), "1")
-}
-
-/// Returns the row of a member that works with the stable revision `A`.
-pub fn stable_row() -> Row {
-    Row {
-        revision: revision("A").id(),
-        slot: None,
-        drain: None,
-        outcome: Outcome::Applied,
-        evidence: Some(Evidence::Tested),
-        is_unchanged: false,
-        check: CheckResult::Passed,
-        secrets: SecretsId::default(),
-        load: Load::Loaded,
-        role: None,
-        is_fallback: true,
-        disputes_failure: false,
-        exit_fails: false,
-        template: Some(TemplateId::of("old")),
-        template_hash: Some(TemplateHash::of("old")),
-        settings: SETTINGS,
-    }
 }
 
 /// How a member responds to a change.

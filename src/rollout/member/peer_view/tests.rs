@@ -1,4 +1,4 @@
-//! Tests that the answers for a large group do not depend on how many examples the planner has published.
+//! Tests that the view of a large group does not depend on how many examples the planner has published.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::tests::fixture::Revision::{A, B};
 use crate::tests::fixture::{ME, PEER, failure, member_config, stable_group, stable_row, workload};
 use crate::{Cause, Outcome, PodId, RolloutPhase, Row, Slot, Waves};
 
-/// Asks a member of a large group, whose overview has an example of each row.
+/// Queries the view of a member of a large group, whose overview has an example of each row.
 fn ask<T>(
     examples: &[Row],
     leftovers: &BTreeMap<PodId, Row>,
