@@ -300,11 +300,12 @@ fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
     fixes.push(
         "or set kubesup.dev/reconfigure: restart, or run kubectl rollout restart after each edit",
     );
-    let text = format!(
-        "{}, so an edit becomes stable only after a program has started with it; until then, kubesup rollout status \
-         --wait exits with status 3",
-        causes.join(" and ")
-    );
+    let effect = if key == NO_CHECK.key {
+        "only the reload can reject a mistake, and kubesup rollout status --wait exits with status 3 after a change to a Secret"
+    } else {
+        "an edit that the program ignores reaches every Pod, and kubesup rollout status --wait exits with status 3"
+    };
+    let text = format!("{}, so {effect}", causes.join(" and "));
     Some(
         Finding::new(Rule::RolloutUnconfirmedReload, text)
             .with_setting(key)
@@ -320,7 +321,7 @@ fn rolls_out_files(settings: &Settings) -> bool {
         && files.any(|it| it.kind == ObjectKind::ConfigMap)
 }
 
-/// A missing part of the evidence that makes an edit stable without a restart.
+/// A missing test of a reload.
 struct Gap {
     key: Key,
     cause: &'static str,

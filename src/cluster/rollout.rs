@@ -3,6 +3,7 @@
 //! Each read lists by name or label without a `resourceVersion`. The result is therefore never older than the request,
 //! and needs the same permission as the watch. The reports of a large group are never watched, so they use `get`.
 
+mod history;
 mod shards;
 
 use std::collections::BTreeMap;
@@ -15,8 +16,8 @@ use kube::core::{ObjectMeta, PartialObjectMeta};
 use kube::{Api, Client};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
-    ConfigMapRevision, ConfigMapRevisionId, Contents, Patch, Peer, RolloutState, STATE_ANNOTATION,
-    SecretsId, StateError, StoredCopyError, WAVES_ANNOTATION, stored_copy_key,
+    ConfigMapRevision, Patch, Peer, RolloutState, STATE_ANNOTATION, SecretsId, StateError,
+    WAVES_ANNOTATION,
 };
 pub use kubesup_rollout::{ErrorKind, RolloutError};
 use kubesup_settings::names::SERVICE_LABEL;
@@ -157,45 +158,20 @@ impl GroupRollout {
         Ok(StoredState::new(&object.metadata))
     }
 
-    /// Reads the stored copy of a stable revision, and verifies its hash. Also returns the `resourceVersion`.
-    pub async fn read_stored_copy(
-        &self,
-        revision: ConfigMapRevisionId,
-    ) -> Result<(String, Result<ConfigMapRevision, StoredCopyError>), RolloutError> {
-        let object: ConfigMap = self.read_object().await?;
-        let bytes = object
-            .binary_data
-            .unwrap_or_default()
-            .remove(&stored_copy_key(revision));
-        let decode =
-            move || ConfigMapRevision::decode(&bytes.ok_or(StoredCopyError::Missing)?.0, revision);
-        let version = object.metadata.resource_version.unwrap_or_default();
-        Ok((version, compute(decode).await?))
-    }
-
     /// Reads the ConfigMaps. The result omits those that do not exist.
     pub async fn read_config_maps(
         &self,
         names: &[String],
     ) -> Result<ConfigMapRevision, RolloutError> {
-        let mut contents = Contents::new();
+        revision_of(self.read_all(names).await?).await
+    }
+
+    async fn read_all(&self, names: &[String]) -> Result<Vec<ConfigMap>, RolloutError> {
+        let mut objects = Vec::new();
         for name in names {
-            if let Some(object) = self.read_named::<ConfigMap>(name, &CONFIG_MAPS).await? {
-                let text = object
-                    .data
-                    .into_iter()
-                    .flatten()
-                    .map(|(key, text)| (key, text.into_bytes()));
-                let binary = object
-                    .binary_data
-                    .into_iter()
-                    .flatten()
-                    .map(|(key, bytes)| (key, bytes.0));
-                let data = text.chain(binary).map(|(key, bytes)| (key, bytes.into()));
-                contents.insert(name.clone(), data.collect());
-            }
+            objects.extend(self.read_named::<ConfigMap>(name, &CONFIG_MAPS).await?);
         }
-        compute(|| ConfigMapRevision::new(contents)).await
+        Ok(objects)
     }
 
     /// Reads the Secrets, and discards their values.
@@ -249,7 +225,7 @@ impl GroupRollout {
             field_manager: Some(FIELD_MANAGER.to_owned()),
             ..PatchParams::default()
         };
-        let patch = patch.clone();
+        let patch = Box::pin(self.add_history(patch.clone())).await?;
         let body = &compute(move || patch.to_json()).await?;
         let api = self.api::<PartialObjectMeta<ConfigMap>>();
         let operation = format!("update {}", self.object());
@@ -318,6 +294,17 @@ impl GroupRollout {
             ),
         }
     }
+}
+
+/// Returns the revision of these ConfigMaps.
+async fn revision_of(objects: Vec<ConfigMap>) -> Result<ConfigMapRevision, RolloutError> {
+    let content = |object: ConfigMap| {
+        let text = (object.data.into_iter().flatten()).map(|(key, text)| (key, text.into_bytes()));
+        let binary = (object.binary_data.into_iter().flatten()).map(|(key, bytes)| (key, bytes.0));
+        let data = text.chain(binary).map(|(key, bytes)| (key, bytes.into()));
+        (object.metadata.name.unwrap_or_default(), data.collect())
+    };
+    compute(move || ConfigMapRevision::new(objects.into_iter().map(content).collect())).await
 }
 
 /// Returns the error for a successful response that does not show the requested object or change.

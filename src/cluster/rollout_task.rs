@@ -243,6 +243,10 @@ async fn send(
             let (version, copy) = rollout.read_stored_copy(revision).await?;
             Response::StoredCopy(version, copy)
         }
+        Request::Predecessors { revision, started } => {
+            let older = rollout.read_predecessors(revision, started).await?;
+            Response::Predecessors(revision, older)
+        }
         Request::State => {
             let state = rollout.read().await?.state.map_err(|error| {
                 let message = format!("cannot read {}: {error}", rollout.object());

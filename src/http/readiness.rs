@@ -211,6 +211,10 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
     if status.is_restarting() {
         return vec!["restarting".to_owned()];
     }
+    if status.pid.is_some() && snapshot.is_replaying {
+        let reason = "the program has started with an older revision, and has not reloaded the later ones yet";
+        return vec![reason.to_owned()];
+    }
     if status.pid.is_some() {
         return Vec::new();
     }

@@ -212,18 +212,6 @@ pub(crate) fn differing_data(before: &Files, after: &Files) -> PathSet {
     paths.filter(|path| is_data(path)).cloned().collect()
 }
 
-/// Returns whether the files differ in one that each start of the program reads.
-pub fn changes_start(before: &Files, after: &Files) -> bool {
-    differing(before, after)
-        .any(|path| !matches!(kind_of(path), FileKind::Reconfigure | FileKind::Other))
-}
-
-/// Returns whether the `install` hook or its files differ. Only a Pod's first start reads them.
-pub fn changes_install(before: &Files, after: &Files) -> bool {
-    differing(before, after)
-        .any(|path| path == Hook::Install.path() || path.starts_with("config_install/"))
-}
-
 /// Returns the differing files that can have a lasting effect on a running program.
 pub(crate) fn possibly_loaded(known: &Files, stray: &Files) -> PathSet {
     let paths = differing(known, stray).filter(|path| kind_of(path) != FileKind::Other);

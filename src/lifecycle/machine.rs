@@ -297,7 +297,9 @@ impl Lifecycle {
                 is_torn,
                 is_stray_promotion,
             } => self.on_write_ended(is_torn, is_stray_promotion, now),
-            Event::Verification(verification) => self.on_verification(verification, now),
+            Event::Verification(verification) => {
+                self.on_verification(verification, now, &mut commands)
+            }
             Event::Election(progress) => self.election = progress,
             Event::CheckHealth => self.check_health(now),
             Event::Delivered { delivery, change } => {
@@ -353,6 +355,7 @@ impl Lifecycle {
         self.reconfigure = ReloadState::default();
         self.restart_due = None;
         self.prefers_restart = false;
+        self.verification.needs_restart = false;
         self.cleanup_mode = CleanupMode::Graceful;
         // After a failed write, restoring the files may fail too.
         self.stray.read |= self.stray.is_torn();

@@ -229,6 +229,8 @@ pub struct Verification {
     pub has_fallback: bool,
     /// Whether a rollback is about to write its files. Startup waits for them, and so does a reload of a refused edit.
     pub is_rolling_back: bool,
+    /// Whether the program must restart, because it has to start with the delivered files instead of reloading them.
+    pub needs_restart: bool,
     /// Whether an [early drain](crate::Lifecycle::may_drain_early) must continue, because its edit can still arrive.
     pub awaits_edit: bool,
 }

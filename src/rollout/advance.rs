@@ -24,8 +24,7 @@ use std::time::Duration;
 
 pub use self::observation::{MemberWait, Observation, Pods, Witness};
 use crate::{
-    Canary, ConfigMapRevisionId, Event, Evidence, Failure, Group, Load, PodId, StableTemplate,
-    Stage,
+    Canary, ConfigMapRevisionId, Event, Failure, Group, Load, PodId, StableTemplate, Stage,
 };
 
 /// Makes every change that the observation justifies, and returns the events.
@@ -38,7 +37,7 @@ pub fn advance(
     last_window: &mut LastWindow,
     record_members: impl FnOnce(&mut Group),
 ) -> Vec<Event> {
-    let (stable, was_unconfirmed) = (group.stable, group.stage == Stage::Unconfirmed);
+    let stable = group.stable;
     let mut has_begun = follow_template(group, seen);
     // 7: a Secret or the endpoints may have fixed the cause of a failure.
     if seen.may_be_fixed && group.failure().is_some() {
@@ -58,9 +57,6 @@ pub fn advance(
     record_stable_context(group, seen);
 
     let mut events = Vec::new();
-    if group.stage == Stage::Unconfirmed && !was_unconfirmed {
-        events.push(Event::Unconfirmed(group.target));
-    }
     if group.stable != stable {
         events.push(Event::Complete(group.stable));
     }
@@ -118,6 +114,7 @@ fn end_trial(group: &mut Group, seen: &Observation<'_>) {
     let skips_trial = group.stage == Stage::Canary
         && seen.due_edit == Some(group.target)
         && group.is_revert()
+        && !group.starts.needs_test(group.target)
         && !seen.is_undone(group);
     let has_passed = seen.passed_trial == Some(group.target) && !seen.lacks_reports;
     if skips_trial || has_passed {
@@ -178,7 +175,6 @@ fn adopt_common_revision(group: &mut Group, seen: &Observation<'_>) {
         && !seen.lacks_reports
         && seen.witnesses_of(common).next().is_some()
         && group.rows.values().all(|row| row.is_fallback)
-        && group.has_evidence(common)
         && !group.lacks_leader(common, |id| seen.pods.is_available(id))
     {
         let was_complete = group.target == group.stable;
@@ -196,8 +192,6 @@ pub enum LastWindow {
     Closed,
     Open {
         target: ConfigMapRevisionId,
-        /// Whether the window also [tests the target's evidence](Observation::times_evidence).
-        has_evidence: bool,
         since: Duration,
     },
 }
@@ -206,12 +200,9 @@ impl LastWindow {
     /// Opens, restarts or closes the window.
     pub fn track(&mut self, group: &Group, seen: &Observation<'_>) {
         let target = group.target;
-        let has_evidence =
-            seen.times_evidence && seen.evidence(group).is_some_and(Evidence::is_enough);
         let is_quiet = !seen.is_updating && !seen.is_undone(group);
         let is_last_step = match group.stage {
             Stage::Proven => target != group.stable && is_quiet,
-            Stage::Unconfirmed => has_evidence && is_quiet,
             Stage::Promoted => true,
             Stage::Canary | Stage::Repairing | Stage::Failed(_) => false,
         };
@@ -219,11 +210,7 @@ impl LastWindow {
             let is_applying = !row.is_fallback && seen.pods.uses_slot(*id, row);
             !is_applying && (row.revision == target || !seen.pods.is_available(*id))
         });
-        let open = |since| LastWindow::Open {
-            target,
-            has_evidence,
-            since,
-        };
+        let open = |since| LastWindow::Open { target, since };
         *self = match *self {
             _ if !is_last_step || !has_spread => LastWindow::Closed,
             LastWindow::Open { since, .. } if *self == open(since) => open(since),
@@ -262,33 +249,18 @@ impl LastWindow {
     }
 }
 
-/// Rule 8: ends the rollout after the last window. The target becomes stable if it has enough evidence.
+/// Rule 8: ends the rollout after the last window.
 fn complete(group: &mut Group, seen: &Observation<'_>, last_window: LastWindow) {
     let (target, is_edit) = (group.target, group.target != group.stable);
-    let has_ended = if group.stage == Stage::Unconfirmed && !seen.times_evidence {
-        !seen.is_updating
-    } else {
-        last_window.has_passed(group, seen)
-    };
-    let witnesses = || seen.witnesses_of(target).filter(|it| !it.fails_check);
-    if !has_ended || seen.lacks_reports || witnesses().next().is_none() {
+    let has_witness = seen.witnesses_of(target).any(|it| !it.fails_check);
+    if !has_witness || seen.lacks_reports || !last_window.has_passed(group, seen) {
         return;
     }
     if is_edit && group.lacks_leader(target, |id| seen.pods.is_available(id)) {
         return;
     }
-    let evidence = seen.evidence(group);
-    if is_edit && !evidence.is_some_and(Evidence::is_enough) {
-        group.mark_as_fallback(target);
-        group.stage = Stage::Unconfirmed;
-        return;
-    }
-    // The member that has the evidence must also have passed a window.
-    let is_verified = seen.times_evidence || witnesses().any(|it| it.verified_evidence == evidence);
-    if is_verified || !is_edit {
-        group.set_stable(target);
-        group.begin();
-    }
+    group.set_stable(target);
+    group.begin();
 }
 
 /// Records the Pod template if the stable revision works with it, and all members have that template.
@@ -335,7 +307,7 @@ impl Group {
         if self.is_proven(self.target)
             && latest != self.stable
             && self.common_revision() == Some(self.target)
-            && self.has_evidence(self.target)
+            && self.rows.values().any(|row| row.outcome.has_worked())
             && !self.lacks_leader(self.target, is_available)
         {
             self.set_stable(self.target);
@@ -373,10 +345,13 @@ impl Group {
     /// Makes `revision` stable.
     fn set_stable(&mut self, revision: ConfigMapRevisionId) {
         if self.stable != revision {
-            self.previous = self.stable_context.take().map(|it| (self.stable, it));
+            let is_revert = self.previous.is_some_and(|(it, _)| it == revision);
+            let replaced = self.stable_context.take().map(|it| (self.stable, it));
+            self.previous = if is_revert { None } else { replaced };
+            self.starts.set_stable(revision);
             (self.stable, self.stored_size) = (revision, None);
         }
         self.is_release &= revision != self.target;
-        self.mark_as_fallback(revision);
+        self.mark_fallbacks();
     }
 }

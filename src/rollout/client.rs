@@ -269,7 +269,10 @@ impl Client {
             return None;
         }
         if let Urgency::After(delay) = urgency
-            && !matches!(read, Some(Request::StoredCopy(_)))
+            && !matches!(
+                read,
+                Some(Request::StoredCopy(_) | Request::Predecessors { .. })
+            )
         {
             let due = self.due.map_or(now + delay, |due| due.min(now + delay));
             self.due = Some(due);
@@ -285,8 +288,8 @@ impl Client {
             let group = write.next.group.as_ref();
             let slot = group.and_then(|group| group.rows.get(&me)?.slot);
             self.version.has_released |= slot.is_none();
-            let mut patch = Patch::new(self.version.id.as_ref()?, &self.state, write.next);
-            patch.store = write.store;
+            let version = self.version.id.as_ref()?;
+            let patch = Patch::storing(version, &self.state, write.next, write.store);
             (Request::Write(patch), Some(write.events))
         };
         self.in_flight = Some(InFlight {

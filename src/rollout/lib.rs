@@ -10,7 +10,7 @@
 //! | [`STATE_ANNOTATION`] | The [`Group`] | [`RolloutState::from_annotations`] |
 //! | [`WAVES_ANNOTATION`] | The [`Waves`], if the group is large | The same |
 //! | [`PHASE_ANNOTATION`] | The [`RolloutPhase`], for `kubectl wait` | |
-//! | `binaryData` | The ConfigMaps of the stable revision, under [`stored_copy_key`] | [`ConfigMapRevision::decode`] |
+//! | `binaryData` | The ConfigMaps of the stable revision, and of some older ones | [`history`] |
 //!
 //! Every write is a [`Patch`]: one JSON merge patch with a `resourceVersion` precondition. An idle group writes nothing.
 //!
@@ -29,7 +29,9 @@
 //!    or is about to be tried by a working Pod. It uses its own copy, or else the stored copy. If the program exits
 //!    before it was ever healthy, it next starts with the other revision, which proves nothing for the group. A Pod of
 //!    a new template uses the stable revision only in place of a failed revision, or of an edit that arrived after the
-//!    rolling update.
+//!    rolling update. If the program cannot start with the stable revision either, it starts with an older one and
+//!    reloads each later one. The group then reports that in its [`Starts`], and the canary of each further edit
+//!    restarts, until a start succeeds. `member/start.rs` has the details.
 //! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
 //!    member of the new template applies an edit. If that template is undone, the edit is [held](Event::Held) until
 //!    [`RolloutState::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the
@@ -57,18 +59,16 @@
 //!    available, members that have waited that long join the retry, up to a majority, in case it needs a quorum.
 //!    A rejected edit also gets another canary when a rejection of the endpoints ends.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
-//!    arrives in that window. A revision that is the own copy of all members also becomes stable. In each case, the
-//!    revision must have enough [`Evidence`]. Until then, the rollout is
-//!    [unconfirmed](Stage::Unconfirmed): running programs return to the target from a later edit, but new programs do
-//!    not. The window does not run during a rolling update or after an undo. After an outage of the API server,
+//!    arrives in that window. A revision that is the own copy of all members also becomes stable. The window does not
+//!    run during a rolling update or after an undo. After an outage of the API server,
 //!    it starts again when every member has had time to reconnect. If the group elects a leader, the
-//!    revision is neither stable nor unconfirmed until a leader has passed a window with it. Until then, it does not
+//!    revision is not stable until a leader has passed a window with it. Until then, it does not
 //!    become the own copy of a new Pod that has the stable revision's template either.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret of that release. It loads a later change after `rollout-timeout`.
-//! 10. **A revert needs no canary and no evidence,** if it restores the previous stable revision with the same Pod
-//!     template and Secrets. After a failure, it is an ordinary edit.
+//! 10. **A revert needs no canary,** if it restores the previous stable revision with the same Pod template and
+//!     Secrets. It is an ordinary edit if that revision has failed or was itself reverted.
 //!
 //! A group that wants more than [`MAX_MEMBERS`] Pods becomes *large*: its members keep their rows in reports, and one of
 //! them hands out the slots in waves. `large.rs` describes that. A group that cannot become large applies no edit, but
@@ -112,7 +112,7 @@
 //! - **Keep stepping while the Pod terminates**, so that the member can remove its row.
 //!
 //! A step takes time in proportion to the number of members, but not to the size of the ConfigMaps. Call
-//! [`ConfigMapRevision::decode`] and [`Patch::to_json`] outside the supervising thread.
+//! [`ConfigMapRevision::decode`], [`Patch::with_data`] and [`Patch::to_json`] outside the supervising thread.
 //!
 //! # Commands
 //!
@@ -125,7 +125,7 @@ mod advance;
 mod blob;
 mod client;
 mod error;
-mod evidence;
+pub mod history;
 mod id;
 mod large;
 mod member;
@@ -134,6 +134,7 @@ mod patch;
 mod revision;
 mod roster;
 mod settings;
+mod starts;
 mod state;
 mod summary;
 #[cfg(test)]
@@ -142,21 +143,21 @@ mod workload;
 
 pub use blob::Blob;
 pub use error::{ErrorKind, RolloutError};
-pub use evidence::{Evidence, TestResults};
 pub use id::{ConfigMapRevisionId, PodId, SecretsId, TemplateHash, TemplateId};
 pub use kubesup_settings::MaxUnavailable;
 pub use large::{Progress, SHARDS, Shard, ShardId, ShardPatch, SizeLimit, Survey, Waves};
 pub use member::{MAX_RECONNECT_DELAY, Member, RECONNECT_DELAY_FACTOR};
 pub use message::{
     AttemptProgress, AttemptSpec, Cause, Edits, Event, Grant, Handover, Input, Local, MemberConfig,
-    MemberHealth, Output, Promotion, Request, Response, RolloutWatchUpdate, Scope, SecretProgress,
-    Watches,
+    MemberHealth, Output, Promotion, ReplayPhase, Request, Response, RolloutWatchUpdate, Scope,
+    SecretProgress, Watches,
 };
 pub use patch::Patch;
 pub use revision::{
     ConfigMapRevision, Contents, MAX_STORED_BYTES, StoredCopyError, stored_copy_key,
 };
 pub use settings::RolloutSettings;
+pub use starts::{StartResult, Starts};
 pub use state::{
     Canary, CheckResult, CommandError, Context, Failure, Group, Load, Outcome, Rejection, Role,
     RolloutPhase, RolloutState, Row, Slot, StableTemplate, Stage, StateError,

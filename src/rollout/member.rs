@@ -13,7 +13,7 @@
 //! | `secrets` | Whether a Secret must wait for a rolling update, or has harmed the group. |
 //! | `observe` | What the member knows when it [advances](crate::advance) a small group. |
 //! | `reconnection` | When the other members can report again after an outage of the API server. |
-//! | `report` | What the member's row reports about its evidence, its Secrets and its role. |
+//! | `report` | What the member's row reports about its Secrets and its role. |
 //! | `plan` | The next write to the state object. |
 //! | `requests` | When the member sends that write and its reads. |
 //! | `peer_view` | What the member knows about the other members, in a small or a large group. |
@@ -49,6 +49,7 @@ pub use self::reconnection::{MAX_RECONNECT_DELAY, RECONNECT_DELAY_FACTOR};
 use self::retry::Retries;
 use self::secrets::Replacement;
 use self::slot::{Disruption, Need};
+use self::start::replay::Replay;
 use self::state::{
     Attempt, ContainerHistory, MemberState, PodMilestone, PriorHealth, Readiness, ReturnRestart,
 };
@@ -59,9 +60,9 @@ use crate::client::{Client, Watch};
 use crate::roster::Roster;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event,
-    Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Outcome, Output,
-    Owner, Problem, Promotion, Role, RolloutError, RolloutPhase, Row, Scope, SecretProgress,
-    Summary, TemplateId, Update, Workload,
+    Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output, Owner,
+    Problem, Promotion, ReplayPhase, Response, Role, RolloutError, RolloutPhase, Row, Scope,
+    SecretProgress, StartResult, Summary, TemplateId, Update, Workload,
 };
 
 /// How long the previous program stops before the member records that in its row.
@@ -76,6 +77,9 @@ const LONG_DRAIN: Duration = Duration::from_secs(10);
 )]
 pub struct Member {
     config: MemberConfig,
+    /// The service's last report.
+    reported: Local,
+    /// That report without the results of a replay.
     local: Local,
     roster: Roster,
     /// Whether the roster comes from a watch of the EndpointSlices, which only a small group has. Otherwise, it has only
@@ -101,6 +105,11 @@ pub struct Member {
     copies: Copies,
     /// The last revision with which the program of this Pod could not start.
     failed_start: Option<ConfigMapRevisionId>,
+    /// The revision with which the previous container could not start, until the replay has handled it.
+    inherited_start: Option<ConfigMapRevisionId>,
+    replay: Replay,
+    /// The result of a start, until the state shows it.
+    unreported_start: Option<(ConfigMapRevisionId, StartResult)>,
     /// The revision that the previous container was trying or had failed, until [`Member::fail`] has handled it.
     interrupted: Option<(ConfigMapRevisionId, Cause)>,
     /// A failure on this member that no state object shows.
@@ -146,6 +155,7 @@ impl Member {
             large: Large::new(&config),
             has_peers: false,
             config,
+            reported: Local::default(),
             local: Local::default(),
             roster: Roster::default(),
             owner: None,
@@ -164,6 +174,9 @@ impl Member {
             replacement: None,
             copies: Copies::new(own_copy),
             failed_start: handover.unproven_start,
+            inherited_start: handover.unproven_start,
+            replay: Replay::default(),
+            unreported_start: None,
             interrupted,
             failed: None,
             retries: Retries::after(handover),
@@ -179,13 +192,14 @@ impl Member {
         let was_held = self.held_target().is_some();
         let mut events = self.record(input, now);
         self.refresh_view(now);
+        events.extend(self.follow_replay(now));
         if !was_held && !self.local.terminating && (!self.is_large() || self.large.is_planner()) {
             events.extend(self.held_target().map(Event::Held));
         }
         let was_new = self.history == ContainerHistory::New;
         self.track_conditions(now);
         if was_new && self.history > ContainerHistory::New {
-            events.extend(self.fallback_event());
+            events.extend(self.report_fallback());
         }
         if !self.local.terminating {
             self.track_copies(now);
@@ -195,6 +209,7 @@ impl Member {
             self.decision = self.choose(has_failed, now);
             if let Some((choice, config_maps)) = self.decision.change.take() {
                 events.extend(self.begin(choice, config_maps, now));
+                events.extend(self.follow_replay(now));
                 self.track_copies(now);
             }
             self.track_conditions(now);
@@ -202,6 +217,7 @@ impl Member {
         if self.disruption.time_out(&self.facts(), now) {
             events.push(Event::SlotTimeout);
         }
+        self.forget_reported_start();
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
         outputs.extend(self.schedule(now).map(Output::Request));
         outputs
@@ -226,7 +242,8 @@ impl Member {
                 .row()
                 .is_some_and(|row| row.role != Some(Role::VerifiedLeader));
         Grant {
-            attempt: self.attempt_spec().cloned(),
+            attempt: self.granted_attempt().cloned(),
+            replay: self.replay.phase(),
             edits: self.decision.edits,
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
@@ -243,10 +260,12 @@ impl Member {
     /// Returns the facts that the next container needs if this one exits now. `is_stopping` means an orderly shutdown.
     pub fn handover(&self, is_stopping: bool) -> Handover {
         let mut handover = Handover::default();
-        if self.history == ContainerHistory::New {
-            handover.unproven_start = self.written().or(self.failed_start);
+        if self.history == ContainerHistory::New || self.replay.phase() != ReplayPhase::Idle {
+            let written = self.reported.written.as_ref().map(ConfigMapRevision::id);
+            handover.unproven_start = written.or(self.failed_start);
         }
         if !self.is_alone() {
+            handover.unproven_start = handover.unproven_start.or(self.reported.failed_start);
             handover.is_stopping = is_stopping && self.row().is_some_and(|row| row.exit_fails);
             return handover;
         }
@@ -309,7 +328,9 @@ impl Member {
 
     /// Returns whether the planned restart in [`Local::wants_restart`] may begin.
     pub fn may_restart(&self) -> bool {
-        self.local.wants_restart && self.permits(Need::Restart)
+        // The Pod is not ready during a replay.
+        self.reported.wants_restart
+            && (self.replay.phase() != ReplayPhase::Idle || self.permits(Need::Restart))
     }
 
     /// Returns whether the change in [`SecretProgress::Waiting`] may be loaded.
@@ -336,6 +357,8 @@ impl Member {
                 self.long_drain_at(),
                 self.left_behind_at(),
                 self.renewal_due_at(),
+                self.replay.deadline(),
+                self.return_restarts_at(),
             ]);
             deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));
             deadlines.extend(self.client.deadlines().map(Some));
@@ -399,6 +422,8 @@ impl Member {
                 }
                 self.track_promotion(&local, now);
                 self.track_renewal(&local, now);
+                self.track_start(&local);
+                self.reported.clone_from(&local);
                 self.local = local;
             }
             Input::Peers(peers) => {
@@ -415,7 +440,14 @@ impl Member {
             Input::Response(response) if self.awaits_large_response() => {
                 self.receive_large(response, now);
             }
-            Input::Response(response) => return self.client.receive(self.config.id, response, now),
+            Input::Response(response) => {
+                if let Ok(Response::Predecessors(revision, older)) = &response
+                    && self.attempted() == Some(*revision)
+                {
+                    self.replay.receive(older.clone());
+                }
+                return self.client.receive(self.config.id, response, now);
+            }
             Input::Retry if self.is_alone() => self.failed = None,
             Input::Retry | Input::Tick => {}
         }
@@ -466,9 +498,6 @@ impl Member {
             ContainerHistory::New
         };
         self.history = self.history.max(history);
-        if self.has_exited_with_unconfirmed_edit() {
-            self.history = ContainerHistory::New;
-        }
         self.track_retries(now);
         let is_leading = self.local.promotion == Some(Promotion::Promoted)
             && self.state.attempt().is_some_and(Attempt::has_worked);
@@ -548,6 +577,11 @@ impl Member {
 
     /// Makes the transitions that keep the attempted revision.
     fn settle(&mut self, now: Duration) {
+        if is_due(self.return_restarts_at(), now)
+            && let Some(attempt) = self.state.attempt_mut()
+        {
+            attempt.spec.needs_start = true;
+        }
         let is_left_behind = is_due(self.left_behind_at(), now);
         let is_new = self.history == ContainerHistory::New;
         let is_own_copy = self.attempted() == self.own_copy().map(ConfigMapRevision::id);
@@ -764,8 +798,7 @@ impl Member {
     fn has_repaired_peer(&self) -> bool {
         self.peer_view().is_some_and(|others| {
             others.any_available(|it| {
-                Some(it.revision) == self.attempted()
-                    && matches!(it.outcome, Outcome::Applied | Outcome::Signaled)
+                Some(it.revision) == self.attempted() && it.outcome.has_worked()
             })
         })
     }

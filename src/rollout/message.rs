@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     CheckResult, ConfigMapRevision, ConfigMapRevisionId, Failure, Load, Owner, Patch, Peer, PodId,
-    Rejection, RolloutError, RolloutSettings, RolloutState, SecretsId, Shard, ShardId, ShardPatch,
-    StateError, StoredCopyError, Survey, TemplateHash, TestResults, Wait,
+    Problem, Rejection, RolloutError, RolloutSettings, RolloutState, SecretsId, Shard, ShardId,
+    ShardPatch, StartResult, StateError, StoredCopyError, Survey, TemplateHash, Wait,
 };
 
 /// The fixed properties of a member. If one changes, create a new member.
@@ -95,8 +95,14 @@ pub struct Local {
     pub exit_cause: Option<String>,
     /// The attempted revision, if the program started with it or confirmed its reload.
     pub applied: Option<ConfigMapRevisionId>,
-    /// The attempted revision, and its results in this container.
-    pub results: Option<(ConfigMapRevisionId, TestResults)>,
+    /// The revision that the running program has last loaded, with or without confirmation.
+    pub loaded: Option<ConfigMapRevisionId>,
+    /// The revision with which the running program has started.
+    pub started_with: Option<ConfigMapRevisionId>,
+    /// The result of that start, once it is a success.
+    pub start_result: Option<StartResult>,
+    /// The revision with which the last start has failed, until the next start begins.
+    pub failed_start: Option<ConfigMapRevisionId>,
     /// The revision on disk, if its edit has changed neither a file nor the environment.
     pub without_effect: Option<ConfigMapRevisionId>,
     /// The result of the `check` setting for `written`.
@@ -184,11 +190,13 @@ pub enum SecretProgress {
 pub struct Grant {
     /// The current attempt. The service uses it unless `edits` covers the latest revision.
     pub attempt: Option<AttemptSpec>,
+    /// Whether the program uses older revisions, because it cannot start with the member's choice.
+    pub replay: ReplayPhase,
     /// The edits that are granted before their attempt begins.
     pub edits: Edits,
     /// The ConfigMaps that the member returns to after a failure, unless it has a reloaded copy.
     pub own_copy: Option<ConfigMapRevision>,
-    /// The group's stable revision, which needs no more evidence.
+    /// The group's stable revision.
     pub stable: Option<ConfigMapRevisionId>,
     /// The ConfigMaps before the attempted edit, if no member has accepted that edit and this container has no files yet.
     pub before_edit: Option<ConfigMapRevision>,
@@ -201,6 +209,20 @@ pub struct Grant {
     pub checks_often: bool,
     /// Whether the service must reject an edit that needs its peers, because the group has too many.
     pub forbids_peers: bool,
+}
+
+/// The progress of a fallback to older revisions. In every phase except `Idle`, the Pod must neither be ready nor lead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ReplayPhase {
+    /// The program has, or is about to start with, the revision that the member has chosen.
+    #[default]
+    Idle,
+    /// The member is reading the older revisions, and the next start must wait.
+    Reading,
+    /// The program starts with an older revision, and then reloads each later one.
+    Replaying,
+    /// The program may still have an older revision, and must restart.
+    Abandoned,
 }
 
 /// The edits that a service may write before the member begins an attempt with them.
@@ -267,9 +289,11 @@ pub struct AttemptSpec {
     /// Whether the program must restart if its reload reports no result, because it never worked with the previous
     /// revision and may not handle signals yet.
     pub prefers_restart: bool,
+    /// Whether the program must restart, unless it has started with this revision.
+    pub needs_start: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,
-    /// The failure after which the member returns to its own copy. Such a rollback skips the check.
+    /// The failure after which the member returns to its own copy, or to an older revision. Such a rollback skips the check.
     pub rollback: Option<Failure>,
 }
 
@@ -351,6 +375,13 @@ pub enum Request {
     Pods,
     /// Read this revision's stored copy from the state object. Respond with [`Response::StoredCopy`].
     StoredCopy(ConfigMapRevisionId),
+    /// Read the [predecessors](crate::history::predecessors) of a revision. Respond with [`Response::Predecessors`].
+    Predecessors {
+        /// The revision with which the program cannot start.
+        revision: ConfigMapRevisionId,
+        /// The oldest revision to read.
+        started: Option<ConfigMapRevisionId>,
+    },
     /// Read the state without its stored copy. Respond with [`Response::State`].
     State,
     /// Read a shard of a large group's reports. Respond with [`Response::Shard`].
@@ -376,6 +407,8 @@ pub enum Response {
     Pods(BTreeSet<PodId>),
     /// The `resourceVersion` of the state object, and the result of [`ConfigMapRevision::decode`] or `Missing`.
     StoredCopy(String, Result<ConfigMapRevision, StoredCopyError>),
+    /// The requested revision, and its predecessors.
+    Predecessors(ConfigMapRevisionId, Vec<ConfigMapRevision>),
     /// The state. One that cannot be parsed is an error.
     State(Box<RolloutState>),
     /// The shard, or `None` if it does not exist.
@@ -396,11 +429,9 @@ pub enum Event {
     /// This revision became the stable revision.
     #[display("revision {_0} is stable")]
     Complete(ConfigMapRevisionId),
-    /// This target has reached all members, but lacks [`Evidence`].
-    #[display(
-        "revision {_0} is unconfirmed, and becomes stable only after a new Pod has started with it"
-    )]
-    Unconfirmed(ConfigMapRevisionId),
+    /// The group has begun to report that new Pods cannot start with this stable revision.
+    #[display("{}", Problem::CannotStart(*_0, _1.clone()))]
+    CannotStart(ConfigMapRevisionId, Failure),
     /// This member holds this target back, because the rolling update with which it arrived was undone.
     #[display("revision {_0} is {}", Wait::Undone)]
     Held(ConfigMapRevisionId),
@@ -417,6 +448,22 @@ pub enum Event {
         /// The revision with which the program has become healthy.
         used: ConfigMapRevisionId,
     },
+    /// The program has started with an older revision, and will reload the later ones.
+    #[display(
+        "cannot start with revision {revision}, so the program has started with revision {used} and reloads the later \
+         revisions; fix or revert the ConfigMap"
+    )]
+    Replay {
+        /// The revision with which the program cannot start.
+        revision: ConfigMapRevisionId,
+        /// The revision with which it has started.
+        used: ConfigMapRevisionId,
+    },
+    /// No older revision has helped a program that cannot start with this revision.
+    #[display(
+        "cannot start with revision {_0}, and no older revision has helped; kubesup keeps trying, and applies a fix immediately"
+    )]
+    NoStart(ConfigMapRevisionId),
     /// This member loads the stored copy of this stable revision.
     #[display(
         "loading the stored copy of stable revision {_0}, because the latest revision has failed or is not stable yet"
@@ -431,19 +478,20 @@ impl Event {
             Event::Started(_) => "RolloutStarted",
             Event::Failed(..) => "RolloutFailed",
             Event::Complete(_) => "RolloutComplete",
-            Event::Unconfirmed(_) => "RolloutUnconfirmed",
+            Event::CannotStart(..) => "RolloutCannotStart",
             Event::Held(_) => "RolloutHeld",
             Event::SlotTimeout => "RolloutSlotTimeout",
-            Event::Fallback { .. } => "RolloutFallback",
+            Event::Fallback { .. } | Event::Replay { .. } => "RolloutFallback",
+            Event::NoStart(_) => "RolloutFallbackFailed",
             Event::StoredCopy(_) => "RolloutStoredCopy",
         }
     }
 
     /// Returns whether the event is a warning.
     pub fn is_warning(&self) -> bool {
-        matches!(
+        !matches!(
             self,
-            Event::Failed(..) | Event::Held(_) | Event::SlotTimeout | Event::Fallback { .. }
+            Event::Started(_) | Event::Complete(_) | Event::StoredCopy(_)
         )
     }
 }

@@ -1,22 +1,25 @@
 //! Builds the merge patches that change the state object.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
+use crate::history::{self, Addition, Origin, StoredData};
 use crate::summary::annotated_phase;
 use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, PHASE_ANNOTATION, RolloutState, STATE_ANNOTATION,
-    WAVES_ANNOTATION, stored_copy_key,
+    ConfigMapRevision, Group, PHASE_ANNOTATION, RolloutState, STATE_ANNOTATION, WAVES_ANNOTATION,
 };
 
-/// A compare-and-swap of the state object, which changes the state and the stored copy together.
+/// A compare-and-swap of the state object, which changes the state and the stored copies together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Patch {
     pub(crate) version: String,
     pub(crate) state: Box<RolloutState>,
-    pub(crate) store: Option<ConfigMapRevision>,
-    pub(crate) remove: Option<ConfigMapRevisionId>,
+    pub(crate) addition: Option<Addition>,
+    /// The keys of `binaryData` to replace or remove.
+    data: BTreeMap<String, Option<Vec<u8>>>,
     /// Whether the waves annotation changes. The patch of a small group never mentions it otherwise.
     changes_waves: bool,
 }
@@ -24,15 +27,66 @@ pub struct Patch {
 impl Patch {
     /// Returns the patch that replaces `previous`, which was read at the `resourceVersion` `version`, with `next`.
     pub fn new(version: &str, previous: &RolloutState, next: RolloutState) -> Patch {
-        let stored = previous.stored_revision();
-        let remove = stored.filter(|old| Some(*old) != next.stored_revision());
+        Patch::storing(version, previous, next, None)
+    }
+
+    /// Returns a patch that also stores this copy of the stable revision.
+    pub(crate) fn storing(
+        version: &str,
+        previous: &RolloutState,
+        next: RolloutState,
+        copy: Option<ConfigMapRevision>,
+    ) -> Patch {
+        let addition = next.group.as_ref().and_then(|group| {
+            let before = previous.group.as_ref();
+            let previous = before
+                .filter(|it| it.config_maps == group.config_maps)
+                .map(|it| it.stable);
+            (copy.is_some() || previous != Some(group.stable)).then_some(Addition {
+                revision: group.stable,
+                copy,
+                previous,
+            })
+        });
         Patch {
             version: version.to_owned(),
             changes_waves: next.waves != previous.waves,
             state: Box::new(next),
-            store: None,
-            remove,
+            addition,
+            data: BTreeMap::new(),
         }
+    }
+
+    /// Returns the `resourceVersion` that the patch requires.
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
+    /// Returns the group if the patch stores its stable revision. Call [`Patch::with_data`] before you send such a patch.
+    pub fn stores(&self) -> Option<&Group> {
+        self.addition.as_ref().and(self.state.group.as_ref())
+    }
+
+    /// Adds the changes to the [`history`]. `data` is the `binaryData` at the patch's version.
+    #[must_use]
+    pub fn with_data(mut self, data: &StoredData, origin: Origin) -> Patch {
+        let (Some(addition), Some(group)) = (&self.addition, &mut self.state.group) else {
+            return self;
+        };
+        let started = group.starts.last;
+        let next = history::add(data, addition, origin, started);
+        let is_kept = |id| history::entries(&next).iter().any(|it| it.revision == id);
+        group.starts.is_last_discarded =
+            started.is_some_and(|it| it != group.stable && !is_kept(it));
+        self.data = data.keys().map(|key| (key.clone(), None)).collect();
+        for (key, value) in next {
+            if data.get(&key) == Some(&value) {
+                self.data.remove(&key);
+            } else {
+                self.data.insert(key, Some(value));
+            }
+        }
+        self
     }
 
     /// Returns the body of an `application/merge-patch+json` request. The duration depends on the stored copy's size.
@@ -53,14 +107,10 @@ impl Patch {
             annotations.insert(WAVES_ANNOTATION.to_owned(), text.into());
         }
         let metadata = json!({"resourceVersion": self.version, "annotations": annotations});
-        let removed = self.remove.iter();
-        let mut data: Map<_, _> = removed
-            .map(|old| (stored_copy_key(*old), Value::Null))
+        let encode = |value: &Option<Vec<u8>>| json!(value.as_ref().map(|it| STANDARD.encode(it)));
+        let data: Map<_, _> = (self.data.iter())
+            .map(|(key, value)| (key.clone(), encode(value)))
             .collect();
-        if let Some(copy) = &self.store {
-            let encoded = STANDARD.encode(copy.encode());
-            data.insert(stored_copy_key(copy.id()), encoded.into());
-        }
         if self.state.group.is_none() {
             // After a reset, the keys of the old stored copies are unknown.
             json!({"metadata": metadata, "binaryData": null})

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use crate::id::Digest;
 use crate::large::Example;
 use crate::{
-    Cause, ConfigMapRevision, ConfigMapRevisionId, Evidence, MAX_STORED_BYTES, Peer, PodId,
-    RolloutSettings, STATE_ANNOTATION, SecretsId, SizeLimit, TemplateHash, TemplateId,
-    WAVES_ANNOTATION, Waves, Workload, WorkloadRef,
+    Cause, ConfigMapRevision, ConfigMapRevisionId, MAX_STORED_BYTES, Peer, PodId, RolloutSettings,
+    STATE_ANNOTATION, SecretsId, SizeLimit, Starts, TemplateHash, TemplateId, WAVES_ANNOTATION,
+    Waves, Workload, WorkloadRef,
 };
 
 /// The version of the JSON format. Every release must still read the states in `tests/samples`.
@@ -67,10 +67,13 @@ pub struct Group {
     pub stable_template: Option<StableTemplate>,
     /// The context in which `stable` last worked.
     pub stable_context: Option<Context>,
-    /// The previous stable revision and its context, unless a revert to it has failed.
+    /// The previous stable revision and its context, unless that revision was reverted, or a revert to it has failed.
     pub previous: Option<(ConfigMapRevisionId, Context)>,
     /// The size of the stable revision's stored copy in bytes, or `None` if it has none.
     pub stored_size: Option<usize>,
+    /// Whether a new program can start with `stable`.
+    #[serde(default, skip_serializing_if = "Starts::is_empty")]
+    pub starts: Starts,
     /// The revision that the group is rolling out, or rolled out last.
     pub target: ConfigMapRevisionId,
     /// Which members may attempt the target.
@@ -128,9 +131,8 @@ pub enum Stage {
     /// The target made an unavailable canary healthy, so the other unavailable members may follow.
     Repairing,
     /// A member was healthy with the target for the stability window, so all members may follow.
+    #[serde(alias = "unconfirmed")]
     Proven,
-    /// The rollout has ended, but the target lacks [`Evidence`], so it is not stable yet.
-    Unconfirmed,
     /// All members apply the target without slots or rollback.
     Promoted,
     /// The target has failed.
@@ -185,8 +187,6 @@ pub struct Row {
     pub drain: Option<Duration>,
     /// The program's result with `revision`.
     pub outcome: Outcome,
-    /// The member's evidence for `revision`. `None` until the Pod has been healthy and ready with it.
-    pub evidence: Option<Evidence>,
     /// Whether the edit to `revision` has changed neither a file nor the environment of this member.
     #[serde(default)]
     pub is_unchanged: bool,
@@ -237,6 +237,13 @@ pub enum Outcome {
     Applied,
     /// The program worked until it loaded a Secret, and has not recovered.
     Broken,
+}
+
+impl Outcome {
+    /// Returns whether the Pod has been healthy and ready with the revision, and no Secret has broken it.
+    pub(crate) fn has_worked(self) -> bool {
+        matches!(self, Outcome::Applied | Outcome::Signaled)
+    }
 }
 
 /// The result of the `check` setting, which does not prevent a first start.
@@ -313,9 +320,9 @@ pub enum RolloutPhase {
     Progressing,
     /// The target is the stable revision.
     Complete,
-    /// The rollout has ended, but the target lacks [`Evidence`], or a program has not confirmed that it has loaded it.
+    /// The target is stable, but a program has not confirmed that it has loaded it.
     Unconfirmed,
-    /// The target has failed.
+    /// The target has failed, or new Pods cannot start with it.
     Failed,
 }
 
@@ -423,7 +430,7 @@ impl RolloutState {
         let mut waves = waves.clone();
         waves.follow_stage(previous, &group);
         waves.summon();
-        waves.overview.phase = group.phase();
+        waves.overview.phase = group.published_phase();
         RolloutState::with_waves(group, waves)
     }
 
@@ -498,10 +505,18 @@ impl Group {
     pub fn phase(&self) -> RolloutPhase {
         match self.stage {
             Stage::Failed(_) => RolloutPhase::Failed,
-            Stage::Unconfirmed => RolloutPhase::Unconfirmed,
             _ if self.target != self.stable => RolloutPhase::Progressing,
             _ if self.is_signaled() => RolloutPhase::Unconfirmed,
             _ => RolloutPhase::Complete,
+        }
+    }
+
+    /// Returns the phase that users see, which also depends on whether new Pods can start.
+    pub(crate) fn published_phase(&self) -> RolloutPhase {
+        if self.target == self.stable && self.starts.failure.is_some() {
+            RolloutPhase::Failed
+        } else {
+            self.phase()
         }
     }
 
@@ -509,24 +524,6 @@ impl Group {
     pub(crate) fn is_signaled(&self) -> bool {
         let mut rows = self.rows.values();
         rows.any(|row| row.revision == self.target && row.outcome == Outcome::Signaled)
-    }
-
-    /// Returns the evidence for a revision among the members that `counts` selects.
-    pub(crate) fn evidence(
-        &self,
-        revision: ConfigMapRevisionId,
-        counts: impl Fn(PodId) -> bool,
-    ) -> Option<Evidence> {
-        let rows = self.rows.iter();
-        rows.filter(|(id, row)| row.revision == revision && counts(**id))
-            .filter_map(|(_, row)| row.evidence)
-            .max()
-    }
-
-    /// Returns whether the evidence of all members lets a revision become stable.
-    pub(crate) fn has_evidence(&self, revision: ConfigMapRevisionId) -> bool {
-        self.evidence(revision, |_| true)
-            .is_some_and(Evidence::is_enough)
     }
 
     /// Returns whether the group elects a leader, and no available leader has passed a stability window with the
@@ -620,10 +617,7 @@ impl Group {
 
     /// Returns whether `revision` has passed its canary, or the user has promoted it.
     pub(crate) fn is_proven(&self, revision: ConfigMapRevisionId) -> bool {
-        let has_passed = matches!(
-            self.stage,
-            Stage::Proven | Stage::Unconfirmed | Stage::Promoted
-        );
+        let has_passed = matches!(self.stage, Stage::Proven | Stage::Promoted);
         revision == self.stable || (revision == self.target && has_passed)
     }
 
@@ -647,10 +641,10 @@ impl Group {
             .then_some(revision)
     }
 
-    /// Records that the members that run `revision` can no longer fail it, and return to it from later edits.
-    pub(crate) fn mark_as_fallback(&mut self, revision: ConfigMapRevisionId) {
+    /// Records that the members that run the stable revision can no longer fail it, and return to it from later edits.
+    pub(crate) fn mark_fallbacks(&mut self) {
         for row in self.rows.values_mut() {
-            if row.revision == revision {
+            if row.revision == self.stable {
                 (row.is_fallback, row.exit_fails) = (true, false);
             }
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::large::Overview;
 use crate::{
-    CheckResult, ConfigMapRevisionId, Evidence, Group, Load, Outcome, PodId, Progress, Rejection,
+    CheckResult, ConfigMapRevisionId, Failure, Group, Load, Outcome, PodId, Progress, Rejection,
     Role, RolloutError, RolloutPhase, RolloutSettings, RolloutState, Row, SecretsId, Stage,
     StateError, StoredCopyError, Survey, Update, Workload,
 };
@@ -77,12 +77,12 @@ pub enum Verdict {
     Complete,
     /// The workload wants no Pods, so there is nothing to wait for.
     NoReplicas,
-    /// As `Complete`, but the revision is not stable, because it has only this evidence.
-    Unconfirmed(Evidence),
     /// The rollout has ended, but this many programs have not confirmed the revision, or have [`Load::Unconfirmed`].
-    UnconfirmedLoad(usize),
+    Unconfirmed(usize),
     /// The revision has failed.
     Failed,
+    /// The revision is stable, but a new program could not start with it, or with this earlier revision.
+    CannotStart(ConfigMapRevisionId, Failure),
     /// The revision waits for the user, because its release was undone.
     Held,
     /// A member has [`Load::Rejected`].
@@ -104,8 +104,9 @@ impl Verdict {
         match self {
             Verdict::Progressing | Verdict::Held => RolloutPhase::Progressing,
             Verdict::Complete | Verdict::NoReplicas => RolloutPhase::Complete,
-            Verdict::Unconfirmed(_) | Verdict::UnconfirmedLoad(_) => RolloutPhase::Unconfirmed,
+            Verdict::Unconfirmed(_) => RolloutPhase::Unconfirmed,
             Verdict::Failed
+            | Verdict::CannotStart(..)
             | Verdict::Rejected { .. }
             | Verdict::FailedCheck(_)
             | Verdict::NoLeader(_) => RolloutPhase::Failed,
@@ -303,6 +304,18 @@ pub enum Problem {
         "cannot use the stored copy of stable revision {0}: {1}; new Pods start with the latest revision until a rollout stores a new copy"
     )]
     StoredCopy(ConfigMapRevisionId, StoredCopyError),
+    /// See [`Starts::failure`](crate::Starts::failure).
+    #[error(
+        "new Pods cannot start with revision {}, and fall back to an older one; on Pod {}, {}; fix or revert the ConfigMap",
+        .0, .1.pod, .1.reason
+    )]
+    CannotStart(ConfigMapRevisionId, Failure),
+    /// See [`Starts::is_last_discarded`](crate::Starts::is_last_discarded).
+    #[error(
+        "the rollout state has no room for the last revision with which a program has started, so a new Pod may have \
+         nothing to fall back to; to test a start with revision {0}, delete one Pod"
+    )]
+    StartedCopy(ConfigMapRevisionId),
     /// See [`Group::is_failure_disputed`].
     #[error(
         "revision {0} was stable, but the rollout state reports it as failed; the state may be forged, so replace no Pod before you have read {RECOVERY_STEPS}"
@@ -523,6 +536,12 @@ impl Summary {
         let Some(group) = group else {
             return Verdict::Progressing;
         };
+        if let Some((revision, failure)) = group.starts.failure.clone()
+            && group.stable == latest
+            && (revision == latest || self.waiting.is_none())
+        {
+            return Verdict::CannotStart(revision, failure);
+        }
         let available = available_ids(&self.members);
         let pods = |matches: &dyn Fn(PodId, Row) -> bool| -> Vec<String> {
             let members = self
@@ -554,12 +573,11 @@ impl Summary {
         }
         let unconfirmed =
             pods(&|_, row| row.outcome == Outcome::Signaled || row.load == Load::Unconfirmed);
-        match (&self.waiting, missing_evidence(group, &self.members)) {
-            (Some(Wait::Undone), _) => Verdict::Held,
-            (Some(_), _) => Verdict::Progressing,
-            (None, Some(evidence)) => Verdict::Unconfirmed(evidence),
-            (None, None) if !unconfirmed.is_empty() => Verdict::UnconfirmedLoad(unconfirmed.len()),
-            (None, None) => Verdict::Complete,
+        match &self.waiting {
+            Some(Wait::Undone) => Verdict::Held,
+            Some(_) => Verdict::Progressing,
+            None if !unconfirmed.is_empty() => Verdict::Unconfirmed(unconfirmed.len()),
+            None => Verdict::Complete,
         }
     }
 }
@@ -569,7 +587,7 @@ impl Summary {
 pub(crate) fn annotated_phase(state: &RolloutState) -> Option<RolloutPhase> {
     let group = state.group.as_ref()?;
     if group.rows.is_empty() {
-        return Some(group.phase());
+        return Some(group.published_phase());
     }
     let peer = |id: &PodId| Peer {
         name: String::new(),
@@ -588,17 +606,6 @@ pub(crate) fn annotated_phase(state: &RolloutState) -> Option<RolloutPhase> {
 fn available_ids(members: &[MemberSummary]) -> BTreeSet<PodId> {
     let available = members.iter().filter(|it| it.available);
     available.map(|it| it.id).collect()
-}
-
-/// Returns the evidence of the available members if the rollout has ended, and that evidence is not enough.
-fn missing_evidence(group: &Group, members: &[MemberSummary]) -> Option<Evidence> {
-    if group.stage != Stage::Unconfirmed {
-        return None;
-    }
-    let available = available_ids(members);
-    group
-        .evidence(group.target, |id| available.contains(&id))
-        .filter(|evidence| !evidence.is_enough())
 }
 
 fn wait(
@@ -663,10 +670,6 @@ fn wait(
                 .row
                 .is_some_and(|row| row.check == CheckResult::Pending)
     });
-    // A new Pod has started with an unconfirmed edit, and the end of its window changes the result.
-    let is_completing = group.stage == Stage::Unconfirmed
-        && !group.is_signaled()
-        && missing_evidence(group, members).is_none();
     if group.is_below_floor(peers, desired) {
         Some(Wait::Secret(names(&|member| {
             !member.available || outcome(member) == Some(Outcome::Broken)
@@ -685,7 +688,7 @@ fn wait(
         Some(Wait::Inputs(outdated))
     } else if group.lacks_leader(group.target, |id| serving.contains(&id)) {
         Some(Wait::Leader)
-    } else if group.phase() == RolloutPhase::Progressing || is_completing {
+    } else if group.phase() == RolloutPhase::Progressing {
         Some(Wait::Completion)
     } else if !unchecked.is_empty() {
         Some(Wait::Check(unchecked))
@@ -716,6 +719,12 @@ pub(crate) fn problems(group: Option<&Group>, excess: Option<usize>) -> Vec<Prob
     }
     if group.is_failure_disputed() {
         problems.push(Problem::DisputedFailure(group.target));
+    }
+    if let Some((revision, failure)) = group.starts.failure.clone() {
+        problems.push(Problem::CannotStart(revision, failure));
+    }
+    if group.starts.is_last_discarded && group.stored_size.is_some() {
+        problems.push(Problem::StartedCopy(group.stable));
     }
     if group.stored_size.is_none() {
         problems.push(Problem::StoredCopy(group.stable, StoredCopyError::TooLarge));

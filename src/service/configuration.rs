@@ -17,9 +17,10 @@
 mod admission;
 mod binds;
 mod current;
-mod evidence;
 mod ignored_check;
 mod intake;
+mod last_start;
+mod loads;
 mod message;
 mod min_members;
 mod peers;
@@ -41,12 +42,13 @@ use std::time::Duration;
 
 use admission::Admission;
 use current::CurrentState;
-use evidence::PassedSteps;
 use ignored_check::IgnoredCheck;
 use intake::Intake;
 use kubesup_render::package::BasePackage;
 use kubesup_rollout::{ConfigMapRevisionId, Grant};
 use kubesup_settings::Settings;
+use last_start::LastStart;
+use loads::Loads;
 pub(crate) use message::{Conclusion, Facts, Input, Output, RestartTurn};
 pub(crate) use revisions::Revision;
 use revisions::Revisions;
@@ -87,7 +89,8 @@ pub(crate) struct Configuration {
     delivered: Option<DiskUpdate>,
     /// The last update that the program loaded.
     loaded: Option<DiskUpdate>,
-    passed: PassedSteps,
+    loads: Loads,
+    last_start: LastStart,
     /// The ConfigMaps on disk, unless their write or a later write has changed a file or the environment.
     without_effect: Option<ConfigMapRevisionId>,
     /// The time before which the kubelet's verdict can describe the previous process.
@@ -129,7 +132,8 @@ impl Configuration {
             demotion: Demotion::Settled,
             delivered: None,
             loaded: None,
-            passed: PassedSteps::default(),
+            loads: Loads::default(),
+            last_start: LastStart::default(),
             without_effect: None,
             stale_probe_until: None,
             admission: Admission::default(),

@@ -78,6 +78,7 @@ pub struct Leadership {
     /// The number of unexpected exits of the main process or `init`.
     failures: u64,
     rendered: bool,
+    is_replaying: bool,
     inputs: InputSource,
     leaving: Option<Leaving>,
     /// `None` until the hook has exited once. This member is not a candidate before then.
@@ -116,6 +117,7 @@ impl Leadership {
             restarting: None,
             failures: 0,
             rendered: false,
+            is_replaying: false,
             inputs: InputSource::Live,
             leaving: None,
             suitability: None,
@@ -221,6 +223,11 @@ impl Leadership {
         }
     }
 
+    /// Records whether the program may have an older revision, with which this member is no candidate.
+    pub fn set_replaying(&mut self, is_replaying: bool) {
+        self.is_replaying = is_replaying;
+    }
+
     /// Reports the time and the service status to the election.
     pub fn update(&mut self, program: &Lifecycle, clocks: Clocks, outputs: &mut Vec<Output>) {
         let candidate = self.candidate(program);
@@ -234,6 +241,7 @@ impl Leadership {
         let phase = program.status().phase;
         Candidate {
             rendered: self.rendered
+                && !self.is_replaying
                 && self.inputs == InputSource::Live
                 && self.suitability.is_some(),
             health: program.election_health(),

@@ -210,7 +210,7 @@ impl Rollout {
         self.report(local, now, outputs);
         // The restart must not use a slot for an attempt that the configuration has yet to receive.
         let member = self.member()?;
-        Some(member.may_restart() && member.attempt_spec() == self.grant.attempt.as_ref())
+        Some(member.may_restart() && member.granted_attempt() == self.grant.attempt.as_ref())
     }
 
     /// Reports the facts to the member. Returns the input for the configuration if the member's decisions have changed.
@@ -378,7 +378,10 @@ impl Rollout {
             written: written.map(|it| it.config_maps.clone()),
             exit_cause: self.local.exit_cause.clone(),
             applied: configuration.applied(),
-            results: configuration.results(),
+            loaded: configuration.loaded(),
+            started_with: configuration.last_start().revision(),
+            start_result: configuration.last_start().result(),
+            failed_start: configuration.last_start().failed(),
             without_effect: configuration.without_effect(),
             check: configuration.check_result(),
             warnings: warnings.unwrap_or_default(),

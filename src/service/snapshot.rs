@@ -54,6 +54,8 @@ pub struct Snapshot {
     pub waiting_for_binds: bool,
     /// Why `min-members` is delaying startup.
     pub missing_members: Option<String>,
+    /// Whether the program may have an older revision, because it cannot start with the stable revision.
+    pub is_replaying: bool,
     /// Why a planned restart is waiting for other members.
     pub restart_wait: Option<&'static str>,
     /// Whether the `check` hook is validating an update.
@@ -150,6 +152,7 @@ impl Snapshot {
             && self.revisions == other.revisions
             && self.waiting_for_binds == other.waiting_for_binds
             && self.missing_members == other.missing_members
+            && self.is_replaying == other.is_replaying
             && self.restart_wait == other.restart_wait
             && self.checking == other.checking
             && self.first_check_errors == other.first_check_errors

@@ -105,6 +105,9 @@ run_on_node "$here/habitat.sh"
 echo "# a node agent on three nodes"
 run_on_node "$here/agent.sh"
 
+echo "# an edit that only a reload accepts"
+run_on_node "$here/starts.sh"
+
 echo "# large groups on three nodes"
 run_on_node "$here/large-groups.sh"
 

@@ -10,6 +10,7 @@ mod large;
 mod large_upgrade;
 mod output;
 mod progress;
+mod starts;
 mod success;
 mod upgrade;
 

@@ -597,7 +597,11 @@ fn signal_is_reported_as_unconfirmed() {
     let mut group = Group::empty().with_reload_signal().with_members(2);
     // The program ignores the signal, like a program that cannot reload an option.
     group.edit("new");
-    assert_outcome(&group.wait("3m"), 3, "no program has confirmed a reload");
+    assert_outcome(
+        &group.wait("3m"),
+        3,
+        "2 of 2 Pods have not confirmed a reload",
+    );
     group.expect_state_everywhere("signaled");
     for number in [0, 1] {
         assert_eq!(group.journal(number), ["old"]);
@@ -606,7 +610,7 @@ fn signal_is_reported_as_unconfirmed() {
             status["revisions"]["applied"]["id"], group.latest,
             "{status}"
         );
-        assert_ne!(status["rollout"]["stable"], group.latest, "{status}");
+        assert_eq!(status["rollout"]["phase"], "Unconfirmed", "{status}");
     }
 }
 

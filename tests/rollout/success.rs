@@ -17,14 +17,14 @@ impl Group {
     }
 
     /// Makes a hook run this command first.
-    fn extend_hook(&self, name: &str, command: &str) {
+    pub(super) fn extend_hook(&self, name: &str, command: &str) {
         let path = format!("hooks/{name}");
         let text = std::fs::read_to_string(self.package.path().join(&path)).expect("a hook");
         self.package
             .write(&path, &text.replacen('\n', &format!("\n{command}\n"), 1));
     }
 
-    fn annotated_phase(&self) -> String {
+    pub(super) fn annotated_phase(&self) -> String {
         self.object().annotations()["kubesup.dev/rollout-phase"].clone()
     }
 
@@ -51,7 +51,7 @@ impl Group {
     /// Adds `demo-1`, which must become ready with an older revision, and report that.
     fn expect_fallback(&mut self) {
         self.add(1);
-        assert_outcome(&self.wait("3m"), 3, "demo-1 could not start with it");
+        assert_outcome(&self.wait("3m"), 1, "Its start failed on demo-1");
         self.until("the Pod records an Event", Group::events, |events| {
             events
                 .iter()
@@ -60,7 +60,7 @@ impl Group {
     }
 
     /// Waits until a caller that may forward ports sees this text, once and in the first paragraph.
-    fn expect_cause(&mut self, cause: &str) -> String {
+    pub(super) fn expect_cause(&mut self, cause: &str) -> String {
         let server = self.forwarding_server();
         let shown = std::cell::RefCell::new(String::new());
         self.until(
@@ -87,7 +87,7 @@ impl Group {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn reload_without_check_is_unconfirmed() {
+fn confirmed_reload_succeeds_without_check() {
     let mut group = Group::empty();
     group.remove_hook("check");
     group.extend_hook("reconfigure", "exit 0");
@@ -96,11 +96,7 @@ fn reload_without_check_is_unconfirmed() {
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
     for text in ["greeting = 'crashing'", "greeting = 'crashing' # a comment"] {
         group.write_config(text);
-        assert_outcome(
-            &group.wait("3m"),
-            3,
-            "add a check, or run kubectl rollout restart",
-        );
+        assert_outcome(&group.wait("3m"), 0, SUCCESS);
     }
     group.expect_fallback();
     group.write_config("greeting = 'old' # a comment");
@@ -142,7 +138,7 @@ fn habitat_file_that_nothing_loads_is_unconfirmed() {
     group
         .namespace
         .config_map("demo-config-2", json!({"rules": "typo"}));
-    assert_outcome(&group.wait("3m"), 3, "add a reload that confirms");
+    assert_outcome(&group.wait("3m"), 3, "use a reload that confirms");
     assert_eq!(group.status(0)["revisions"]["applied"], json!(null));
     group.expect_fallback();
 
@@ -157,7 +153,7 @@ fn habitat_file_that_nothing_loads_is_unconfirmed() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn install_hook_is_unconfirmed_until_new_pod_runs_it() {
+fn new_pod_starts_after_edit_that_breaks_install_hook() {
     let mut group = Group::empty();
     group.package.write(
         "hooks/install",
@@ -166,11 +162,11 @@ fn install_hook_is_unconfirmed_until_new_pod_runs_it() {
     group.start(1);
     // Neither a restart of the program nor one of the container runs the hook.
     group.edit("restart-typo");
-    assert_outcome(&group.wait("3m"), 3, "the install hook has not run");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
     group.restart(0);
     group.expect_fallback();
     group.edit("new");
-    assert_outcome(&group.wait("3m"), 3, "the install hook has not run");
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
     group.add(2);
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
 }
@@ -625,9 +621,9 @@ fn briefly_healthy_pod_falls_back_from_unconfirmed_edit() {
     group
         .namespace
         .config_map("demo-config-2", json!({"rules": "typo"}));
-    assert_outcome(&group.wait("3m"), 3, "add a reload that confirms");
+    assert_outcome(&group.wait("3m"), 3, "use a reload that confirms");
     group.add(1);
-    group.expect_status("demo-1 could not start with it");
+    group.expect_status("Its start failed on demo-1");
     assert_eq!(group.journal(1), ["old"]);
 }
 

@@ -146,7 +146,7 @@ fn large_setup(rng: &mut fastrand::Rng) -> Setup {
 }
 
 /// Removes the check from some groups, and gives some a reload hook that always succeeds.
-fn weaken_evidence(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
+fn weaken_checks(mut setup: Setup, rng: &mut fastrand::Rng) -> Setup {
     if setup.has_canary {
         setup.has_check = rng.u8(..3) != 0;
         if setup.reload == Reload::Confirming && rng.u8(..3) == 0 {
@@ -282,7 +282,7 @@ fn simulate(size: Size, seed: u64, has_timeline: bool) -> (World, usize) {
         Size::Small => setup_of(seed, &mut rng),
         Size::Large => large_setup(&mut rng),
     };
-    let setup = weaken_evidence(setup, &mut rng);
+    let setup = weaken_checks(setup, &mut rng);
     let mut world = World::warm(Setup {
         has_binds: bind_rng.u8(..5) == 0,
         ..setup

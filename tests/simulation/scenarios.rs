@@ -3,8 +3,8 @@
 mod api_outages;
 mod binds;
 mod charts;
-mod evidence;
 mod faults;
+mod gate;
 mod groups;
 mod large;
 mod leaders;
@@ -15,6 +15,7 @@ mod reports;
 mod restarts;
 mod reverts;
 mod rules;
+mod starts;
 
 use std::time::Duration;
 

@@ -132,15 +132,6 @@ impl Setup {
         (self.window * 2).saturating_sub(secs(5))
     }
 
-    /// Returns whether an edit can become stable without a new start of the program.
-    fn has_evidence(self) -> bool {
-        match self.reload {
-            Reload::Restart => true,
-            Reload::Signal => false,
-            Reload::Confirming | Reload::Blind => self.has_check,
-        }
-    }
-
     /// Returns the time after which a revision that works must be stable.
     pub fn long(self) -> Duration {
         self.window * 2 + secs(10 + self.min_ready_seconds)

@@ -62,7 +62,6 @@ mod tests {
             slot: (member < holders).then_some(Slot::Reload),
             drain: None,
             outcome: Outcome::Applied,
-            evidence: None,
             secrets: SecretsId::default(),
             load: Load::Loaded,
             role: None,

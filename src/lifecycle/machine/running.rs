@@ -68,7 +68,14 @@ impl Lifecycle {
         } else {
             self.environment
         };
-        action::required_action(&self.loaded, delivered, environment, by)
+        match action::required_action(&self.loaded, delivered, environment, by) {
+            Action::None | Action::RenderOnly | Action::Reconfigure
+                if self.verification.needs_restart && !self.is_urgent =>
+            {
+                Action::Restart(TerminationReason::AppConfigUpdated)
+            }
+            action => action,
+        }
     }
 
     /// Returns how to notify the program of the files on disk.

@@ -5,12 +5,17 @@ use std::time::Duration;
 use kubesup_election::ProgramHealth;
 use kubesup_settings::Hook;
 
-use super::super::{Now, Verification};
+use super::super::{Command, Now, Verification};
 use super::Lifecycle;
 use crate::status::Condition;
 
 impl Lifecycle {
-    pub(super) fn on_verification(&mut self, verification: Verification, now: Now) {
+    pub(super) fn on_verification(
+        &mut self,
+        verification: Verification,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
         if verification.checks_often
             && !self.verification.checks_often
             && let Some(process) = &mut self.process
@@ -20,7 +25,10 @@ impl Lifecycle {
         if self.reload_awaits_rollback() && !verification.is_rolling_back {
             self.reconfigure.retry_at = Some(now.mono);
         }
-        self.verification = verification;
+        let previous = std::mem::replace(&mut self.verification, verification);
+        if previous.needs_restart != verification.needs_restart {
+            self.reconcile(now, commands);
+        }
     }
 
     /// Returns the health of the program.

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::{ConfigMapRevisionId, Evidence, Group, Load, PodId, Row, StableTemplate, Workload};
+use crate::{ConfigMapRevisionId, Group, Load, PodId, Row, StableTemplate, Workload};
 
 /// The knowledge of a small group's member, or of a large group's planner.
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
@@ -43,9 +43,6 @@ pub struct Observation<'a> {
     /// When every member has had time to reconnect after the last outage of the API server. `None` during an outage.
     pub reconnected_at: Option<Duration>,
     pub member_wait: MemberWait,
-    /// Whether the window starts again when evidence arrives. A planner needs that, because a report does not show how
-    /// long its evidence has lasted. A member has [`Witness::verified_evidence`] instead.
-    pub times_evidence: bool,
 }
 
 /// The condition of each Pod.
@@ -68,8 +65,6 @@ pub struct Witness {
     pub fails_check: bool,
     /// Whether the Pod is known to have had no other revision. A report does not show that.
     pub is_first_revision: bool,
-    /// The member's evidence, if it is known to have passed a stability window. A report does not show that.
-    pub verified_evidence: Option<Evidence>,
 }
 
 /// How long the end of a rollout waits for members that may still fail the target.
@@ -87,11 +82,6 @@ impl Observation<'_> {
         revision: ConfigMapRevisionId,
     ) -> impl Iterator<Item = &Witness> {
         (self.witnesses.iter()).filter(move |it| it.revision == revision)
-    }
-
-    /// Returns the evidence of the available members for the target.
-    pub(super) fn evidence(&self, group: &Group) -> Option<Evidence> {
-        group.evidence(group.target, |id| self.pods.is_available(id))
     }
 
     pub(super) fn is_undone(&self, group: &Group) -> bool {

@@ -10,8 +10,7 @@ use crate::tests::fixture::{
 };
 use crate::tests::{SETTINGS, assert_table};
 use crate::{
-    Cause, Evidence, Group, Load, PodId, Row, Slot, StableTemplate, Stage, TemplateHash,
-    TemplateId, Workload,
+    Cause, Group, Load, PodId, Row, Slot, StableTemplate, Stage, TemplateHash, TemplateId, Workload,
 };
 
 /// The Pods that are not available.
@@ -52,7 +51,6 @@ impl Default for Case {
             template: group.stable_template,
             fails_check: false,
             is_first_revision: true,
-            verified_evidence: Some(Evidence::Tested),
         };
         let seen = Observation {
             now: Duration::ZERO,
@@ -71,7 +69,6 @@ impl Default for Case {
             window: SETTINGS.stability_window,
             reconnected_at: Some(Duration::ZERO),
             member_wait: MemberWait::EachMember,
-            times_evidence: false,
         };
         Case {
             group,
@@ -85,8 +82,7 @@ impl Default for Case {
 impl Case {
     fn as_planner(&mut self) -> &mut Case {
         self.seen.member_wait = MemberWait::Once(SETTINGS.timeout);
-        (self.seen.times_evidence, self.seen.has_other_writers) = (true, false);
-        self.witness().verified_evidence = None;
+        self.seen.has_other_writers = false;
         self
     }
 
@@ -172,9 +168,6 @@ fn target_becomes_stable_after_observed_wait() {
         ("planner, two lost Pods", |c| _ = c.as_planner().loses(THIRD).loses(PEER), Some(330)),
         ("member, unrelated slot", |c| _ = c.has_unrelated_slot(), None),
         ("planner, unrelated slot", |c| _ = c.as_planner().has_unrelated_slot(), Some(30)),
-        ("member, unverified evidence", |c| c.witness().verified_evidence = None, None),
-        ("member, late evidence", |c| _ = c.stage(Stage::Unconfirmed), Some(0)),
-        ("planner, late evidence", |c| _ = c.as_planner().stage(Stage::Unconfirmed), Some(30)),
     ]);
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Report, Shard};
-use crate::{Group, Load, Peer, PodId, RolloutState, SecretsId, Stage, Workload};
+use crate::{Group, Load, Peer, PodId, RolloutState, SecretsId, Workload};
 
 /// The result of reading everything about a large group. Read the fields in order, each with consistent reads.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -62,10 +62,7 @@ pub(crate) fn merge(stored: &Group, peers: &[Peer], reports: &Reports) -> Group 
     let mut group = stored.clone();
     group.rows = reports.iter().map(|(id, it)| (*id, it.row)).collect();
     // Members do not write only to report the end of a rollout.
-    group.mark_as_fallback(group.stable);
-    if group.stage == Stage::Unconfirmed {
-        group.mark_as_fallback(group.target);
-    }
+    group.mark_fallbacks();
 
     let recorded = stored.rejection.as_ref().map(|(pod, _)| *pod);
     let rejections = reports.iter().filter_map(|(id, report)| {

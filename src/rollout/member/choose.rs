@@ -7,6 +7,7 @@ use super::start::{self, Start};
 use super::{Attempt, ContainerHistory, Member, MemberState, ReturnRestart};
 use crate::{
     AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Group, MemberHealth,
+    ReplayPhase, Stage,
 };
 
 /// The reason for a change of the revision, which determines the next state.
@@ -54,8 +55,9 @@ impl Member {
         let is_trying =
             self.is_witness() && self.attempted().is_some_and(|it| !self.has_copy_of(it));
         // The failed edit stays on disk for the first part of a return.
-        let caches_only_own_copy =
-            !self.is_alone() && (is_trying || self.state.returning().is_some());
+        let is_returning =
+            self.state.returning().is_some() || self.replay.phase() != ReplayPhase::Idle;
+        let caches_only_own_copy = !self.is_alone() && (is_trying || is_returning);
         Decision {
             edits,
             caches_only_own_copy,
@@ -153,9 +155,19 @@ impl Member {
         } else {
             None
         };
+        let tests_start = choice == Choice::Try
+            && self.group().is_some_and(|it| {
+                it.stage == Stage::Canary && it.target == revision && it.starts.needs_test(revision)
+            });
+        // A reload may not undo the setting that keeps a new program from becoming healthy.
+        let has_doubtful_start = self.history == ContainerHistory::New
+            && self.group().is_some_and(|it| {
+                self.local.started_with == Some(it.stable) && it.starts.last != Some(it.stable)
+            });
         let spec = AttemptSpec {
             rollback,
-            number: self.attempt_spec().map_or(1, |it| it.number + 1),
+            number: self.granted_attempt().map_or(1, |it| it.number + 1),
+            needs_start: self.replay.abandon() || tests_start || has_doubtful_start,
             prefers_restart: is_stuck && !self.is_alone(),
             is_stored,
             config_maps,

@@ -2,35 +2,17 @@
 
 use std::time::Duration;
 
-use super::{Attempt, ContainerHistory, Member, Readiness};
+use super::{Attempt, ContainerHistory, Member};
 use crate::advance::Pods;
-use crate::{
-    AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Evidence, Scope, Stage,
-};
+use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Scope};
 
 /// The revisions that have worked on this member.
 #[derive(Debug)]
 pub struct Copies {
     own: OwnCopy,
-    /// The running program returns to this revision instead of the own copy.
-    reloaded: Option<ReloadedCopy>,
-}
-
-/// A revision that works in the running program, but with which a new program may be unable to start.
-#[derive(Debug)]
-enum ReloadedCopy {
-    /// The revision's rollout has ended in [`Stage::Unconfirmed`].
-    Unconfirmed(ConfigMapRevision),
-    /// The member first worked after it had reloaded this revision, which may have repaired its own copy.
-    Repair(ConfigMapRevision),
-}
-
-impl ReloadedCopy {
-    fn revision(&self) -> &ConfigMapRevision {
-        match self {
-            ReloadedCopy::Unconfirmed(revision) | ReloadedCopy::Repair(revision) => revision,
-        }
-    }
+    /// The member first worked after it had reloaded this revision, which may have repaired its own copy. The running
+    /// program returns to it instead, but a new program may be unable to start with it.
+    reloaded: Option<ConfigMapRevision>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +40,7 @@ impl Copies {
     }
 
     pub fn reloaded(&self) -> Option<&ConfigMapRevision> {
-        self.reloaded.as_ref().map(ReloadedCopy::revision)
+        self.reloaded.as_ref()
     }
 
     pub fn own(&self) -> Option<&ConfigMapRevision> {
@@ -105,7 +87,7 @@ impl Member {
             })
     }
 
-    /// Keeps the attempted revision if it is stable, ends an unconfirmed rollout, or is the first that works.
+    /// Keeps the attempted revision if it is stable, or is the first that works.
     pub(super) fn track_copies(&mut self, now: Duration) {
         let Some(attempted) = self.attempt_spec().map(|it| it.config_maps.clone()) else {
             return;
@@ -124,28 +106,19 @@ impl Member {
             return;
         }
 
-        let is_unconfirmed = self
-            .group()
-            .is_some_and(|it| it.stage == Stage::Unconfirmed && it.target == revision);
-        let works =
-            |attempt: &Attempt| attempt.has_worked() && attempt.readiness != Readiness::Failing;
         // The program may have ignored the reloaded copy. Any error suggests that, except bad health after it worked.
         let is_doubtful = match self.symptom(now) {
             Some((Cause::Health, _)) => !self.state.attempt().is_some_and(Attempt::has_worked),
             symptom => symptom.is_some(),
         };
-        if is_unconfirmed && self.state.attempt().is_some_and(works) {
-            self.copies.reloaded = Some(ReloadedCopy::Unconfirmed(attempted.clone()));
-        } else if is_doubtful {
-            self.copies
-                .reloaded
-                .take_if(|it| *it.revision() == attempted);
+        if is_doubtful {
+            self.copies.reloaded.take_if(|it| *it == attempted);
         }
 
         // A member that is alone also trusts an unconfirmed reload, so it waits for the result.
         let (is_trusted, is_decided) = match self.config.scope {
             Scope::Group => (
-                self.evidence(revision).is_some_and(Evidence::is_enough),
+                self.local.started_with == Some(revision) && self.cause() != Some(Cause::Exit),
                 !self.prefers_stored_copy(revision),
             ),
             Scope::Alone { .. } => (
@@ -162,7 +135,7 @@ impl Member {
             if works {
                 let own = trusted.take().unwrap_or_else(|| attempted.clone());
                 if own != attempted && self.state.attempt().is_some_and(Attempt::has_worked) {
-                    self.copies.reloaded = Some(ReloadedCopy::Repair(attempted));
+                    self.copies.reloaded = Some(attempted);
                 }
                 self.copies.own = OwnCopy::Provisional(own);
             }

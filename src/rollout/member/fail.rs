@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::symptom::{self, Exposure, Facts, Judgment};
 use super::timer::is_due;
-use super::{Attempt, ContainerHistory, Member, MemberState, PodMilestone, PriorHealth, Readiness};
-use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, MemberHealth, Stage};
+use super::{Attempt, Member, MemberState, PodMilestone, PriorHealth, Readiness};
+use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, MemberHealth};
 
 /// The maximum number of characters in the reason for a failure.
 /// Every write sends the state to every member.
@@ -84,7 +84,6 @@ impl Member {
             is_updating: self.is_workload_updating(),
             has_restarting_peer: self.roster.has_restart(),
             has_working_peer: self.has_working_peer(),
-            has_available_pod: self.has_available_pod(),
         }
     }
 
@@ -119,7 +118,7 @@ impl Member {
         }
     }
 
-    fn own_failure(&self, cause: Cause, reason: &str) -> Failure {
+    pub(super) fn own_failure(&self, cause: Cause, reason: &str) -> Failure {
         Failure {
             pod: self.config.name.clone(),
             reason: shorten(reason),
@@ -171,20 +170,6 @@ impl Member {
             }
             _ => Some(deadline),
         }
-    }
-
-    /// Returns whether the program started with an unconfirmed edit, and exited before this container passed a window.
-    ///
-    /// The container then counts as new again, because a program can look healthy before it has read its files.
-    pub(super) fn has_exited_with_unconfirmed_edit(&self) -> bool {
-        let (Some(group), Some((revision, results))) = (self.group(), self.local.results) else {
-            return false;
-        };
-        group.stage == Stage::Unconfirmed
-            && revision == group.target
-            && results.has_started
-            && self.cause() == Some(Cause::Exit)
-            && self.history < ContainerHistory::StayedReady
     }
 
     /// Returns whether the program worked before or after it received the attempted revision in place.

@@ -13,7 +13,7 @@ impl Member {
         Observation {
             now,
             pods: &self.roster,
-            witnesses: Vec::from_iter(self.witness(now)),
+            witnesses: Vec::from_iter(self.witness()),
             lacks_reports: false,
             has_other_writers: group.rows.len() > 1,
             workload: self.workload(),
@@ -32,11 +32,10 @@ impl Member {
             window: self.config.settings.stability_window,
             reconnected_at: self.reconnection.ends_at(),
             member_wait: MemberWait::EachMember,
-            times_evidence: false,
         }
     }
 
-    fn witness(&self, now: Duration) -> Option<Witness> {
+    fn witness(&self) -> Option<Witness> {
         let revision = self.ready_since().and(self.attempted())?;
         let id = match (self.workload_update(), self.template) {
             (Some(_), Some(template)) => Some(template),
@@ -49,7 +48,6 @@ impl Member {
             template: template.map(|(hash, id)| StableTemplate { hash, id }),
             fails_check: self.local.fails_check,
             is_first_revision: !self.has_restarted && self.is_first_attempt(),
-            verified_evidence: self.passed_trial(now).and_then(|it| self.evidence(it)),
         })
     }
 

@@ -191,7 +191,7 @@ impl<'a> PeerView<'a> {
     pub fn phase(self) -> RolloutPhase {
         let target = self.group.target;
         let is_signaled = |it: Example| it.revision == target && it.outcome == Outcome::Signaled;
-        match self.group.phase() {
+        match self.group.published_phase() {
             RolloutPhase::Complete if self.examples().any(is_signaled) => RolloutPhase::Unconfirmed,
             phase => phase,
         }

@@ -9,7 +9,9 @@ use super::turn::Turn;
 use super::{Attempt, ContainerHistory, Member, PriorHealth};
 use crate::advance;
 use crate::client::StateWrite;
-use crate::{Canary, Cause, ConfigMapRevisionId, Event, Group, Outcome, RolloutState, Row, Stage};
+use crate::{
+    Canary, Cause, ConfigMapRevisionId, Event, Group, Outcome, RolloutState, Row, Stage, Starts,
+};
 
 impl Member {
     /// Returns the write, or `None` if the state needs no change.
@@ -84,6 +86,7 @@ impl Member {
             stable_context: None,
             previous: None,
             stored_size: None,
+            starts: Starts::new(stable),
             target: stable,
             stage: Stage::Proven,
             canary: None,
@@ -111,6 +114,9 @@ impl Member {
         advance::advance(group, &seen, &mut last_window, |group| {
             if let Some(success) = self.success(group, now) {
                 advance::record_repair(group, self.config.id, success);
+            }
+            if self.is_start_due(now) {
+                self.record_start(group);
             }
             self.update_row(group, now);
             self.update_floor(group);
@@ -159,8 +165,7 @@ impl Member {
             SlotDecision::Take(_, Take::Revision(revision)) => revision,
             _ => self.row_revision(attempt),
         };
-        let is_unconfirmed = group.stage == Stage::Unconfirmed && revision == group.target;
-        let is_fallback = self.has_copy_of(revision) || revision == group.stable || is_unconfirmed;
+        let is_fallback = self.has_copy_of(revision) || revision == group.stable;
         let is_witness = if revision == attempt.revision() {
             self.is_witness()
         } else {
@@ -175,10 +180,6 @@ impl Member {
         } else {
             Outcome::Signaled
         };
-        let evidence = match outcome {
-            Outcome::Applied | Outcome::Signaled => self.evidence(revision),
-            Outcome::Pending | Outcome::Broken => None,
-        };
         let drain = if is_due(self.long_drain_at(), now) {
             self.local.drain
         } else {
@@ -191,8 +192,7 @@ impl Member {
             slot: decision.slot(),
             drain,
             outcome,
-            evidence,
-            is_unchanged: evidence.is_some() && self.local.without_effect == Some(revision),
+            is_unchanged: outcome.has_worked() && self.local.without_effect == Some(revision),
             check: self.local.check,
             secrets: self.local.secrets_id,
             load: self.load(outcome, old),

@@ -1,13 +1,14 @@
-//! Derives the parts of a member's row that describe its evidence, its Secrets and its role.
+//! Derives the parts of a member's row that describe its Secrets and its role.
 
 use std::time::Duration;
 
 use super::Member;
+use super::peer_view::PeerView;
 use super::timer::is_due;
 use crate::summary::FAILED_PROMOTIONS;
 use crate::{
-    AttemptProgress, Cause, ConfigMapRevisionId, Event, Evidence, Group, Load, Local, Outcome,
-    Promotion, Rejection, Role, Row, SecretsId,
+    AttemptProgress, Cause, ConfigMapRevisionId, Event, Group, Load, Local, Outcome, Promotion,
+    Rejection, Role, Row, SecretsId, StartResult,
 };
 
 fn has_same_load(a: Row, b: Row) -> bool {
@@ -15,25 +16,23 @@ fn has_same_load(a: Row, b: Row) -> bool {
 }
 
 impl Member {
-    /// Returns the evidence for the attempted revision, from the results of the service, the Pod and the group.
-    pub(super) fn evidence(&self, revision: ConfigMapRevisionId) -> Option<Evidence> {
-        // The program may have worked only until it had to start with the revision.
-        if self.cause() == Some(Cause::Exit) {
+    /// Reports a container that has just become healthy, if it had to use an older revision.
+    pub(super) fn report_fallback(&mut self) -> Option<Event> {
+        let (latest, used) = (self.latest()?, self.attempted()?);
+        if self.is_alone() || used == latest {
             return None;
         }
-        let (reported, mut results) = self.local.results?;
-        results.has_failed_start = self.failed_start == Some(revision);
-        results.is_revert = (self.group())
-            .is_some_and(|it| it.target == revision && self.peer_view_in(it).is_revert());
-        (reported == revision).then(|| results.evidence())
-    }
-
-    /// Returns the event for a container that has just become healthy, if it had to use an older revision.
-    pub(super) fn fallback_event(&self) -> Option<Event> {
-        let (latest, used) = (self.latest()?, self.attempted()?);
-        let is_unusable = self.failed_start == Some(latest) || self.has_failed(latest);
-        (!self.is_alone() && used != latest && is_unusable)
-            .then_some(Event::Fallback { latest, used })
+        if !self.has_failed(latest) {
+            if self.failed_start != Some(latest) {
+                return None;
+            }
+            // During an outage, the start fails with any revision.
+            if self.peer_view().is_some_and(PeerView::has_available_pod) {
+                let failure = self.own_failure(Cause::Exit, "the program could not start");
+                self.unreported_start = Some((latest, StartResult::Failed(failure)));
+            }
+        }
+        Some(Event::Fallback { latest, used })
     }
 
     /// Returns the load of the next row, which has this outcome. `old` is this member's row in the state.

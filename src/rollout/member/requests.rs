@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Member;
 use crate::client::Urgency;
-use crate::{MAX_ALWAYS_WATCHING, Peer, Request, Row, Stage};
+use crate::{Event, MAX_ALWAYS_WATCHING, Peer, Request, RolloutState, Row, Stage};
 
 /// The delay between the writes of members with consecutive ranks.
 /// A write usually reaches the other members' watches within this time.
@@ -23,7 +23,7 @@ impl Member {
         if self.awaits_large_response() || !self.client.prepare(now) {
             return None;
         }
-        let (reads, write, urgency) = if self.has_peers {
+        let (reads, mut write, urgency) = if self.has_peers {
             let write = self.plan(now).or_else(|| self.enlarge(now));
             (self.needed_reads(now), write, self.urgency())
         } else {
@@ -34,11 +34,22 @@ impl Member {
             let urgency = urgency.unwrap_or(Urgency::After(Duration::ZERO));
             (self.reads_without_peers(now), write, urgency)
         };
+        if let Some(write) = &mut write {
+            write.events.extend(self.new_start_failure(&write.next));
+        }
         let request = (self.client).schedule(self.config.id, reads, write, urgency, now);
         if let Some(Request::Write(_)) = request {
             self.forget_planned_write();
         }
         request.or_else(|| self.schedule_large(now))
+    }
+
+    /// Returns the event if the next state begins to report that new Pods cannot start with a revision.
+    fn new_start_failure(&self, next: &RolloutState) -> Option<Event> {
+        let failure = next.group.as_ref()?.starts.failure.as_ref()?;
+        let (revision, error) = failure.clone();
+        (self.group()?.starts.failure.as_ref() != Some(failure))
+            .then_some(Event::CannotStart(revision, error))
     }
 
     /// Returns how many of the matching peers go before this member: followers by descending name, then the leader.
@@ -62,12 +73,8 @@ impl Member {
         if row.is_some_and(|row| row.slot.is_some() || self.is_only_member_with(row)) {
             return Urgency::After(Duration::ZERO);
         }
-        // Neither the evidence nor the role determines a member's next step.
-        let progress = |row: &Row| Row {
-            evidence: None,
-            role: None,
-            ..*row
-        };
+        // The role does not determine a member's next step.
+        let progress = |row: &Row| Row { role: None, ..*row };
         let is_rival = |peer: &Peer| {
             let theirs = group.and_then(|group| group.rows.get(&peer.id));
             peer.is_available() && theirs.map(progress) == row.map(progress)
@@ -107,6 +114,7 @@ impl Member {
         if self.awaits_stored_copy(now) {
             reads.push(Request::StoredCopy(group.stable));
         }
+        reads.extend(self.history_read());
         if self.group().is_some() && self.latest().is_some_and(|latest| latest != group.target) {
             reads.push(Request::ConfigMaps);
         }

@@ -3,8 +3,12 @@
 //! The decision applies until the program has been healthy once in its container, and needs no slot. Every function here
 //! is pure, and [`facts`] collects the inputs. The *fallback* is the member's own copy, or else the stored copy of the
 //! stable revision. `copies.rs` chooses it.
+//!
+//! If a program cannot start with the stable revision, at any time in its container, [`replay`] tries the older ones.
 
 pub(super) mod facts;
+pub(super) mod replay;
+mod replay_facts;
 #[cfg(test)]
 mod tests;
 

@@ -154,7 +154,7 @@ impl PriorHealth {
     }
 }
 
-/// The best health that the program has had in this container. An early exit with an unconfirmed edit resets it.
+/// The best health that the program has had in this container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ContainerHistory {
     New,

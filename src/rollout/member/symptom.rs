@@ -42,8 +42,6 @@ pub struct Facts<'a> {
     pub has_restarting_peer: bool,
     /// Whether another member of the newest Pod template is available without the target.
     pub has_working_peer: bool,
-    /// Whether any Pod of the group is available.
-    pub has_available_pod: bool,
 }
 
 /// How the program has received the revision, which determines what its symptoms prove.
@@ -145,7 +143,7 @@ pub fn immunity(facts: &Facts<'_>) -> Option<Dismissal> {
         return Some(Dismissal::NoAlternative);
     }
     let group = facts.group.filter(|it| it.target == facts.revision)?;
-    matches!(group.stage, Stage::Promoted | Stage::Unconfirmed).then_some(Dismissal::Decided)
+    (group.stage == Stage::Promoted).then_some(Dismissal::Decided)
 }
 
 /// Returns whether another member's restart can explain the symptom.
@@ -167,14 +165,11 @@ pub fn prevents_start(cause: Cause, facts: &Facts<'_>) -> bool {
     if facts.history != ContainerHistory::New {
         return false;
     }
-    // The programs that work with an unconfirmed edit have started with another revision.
-    let is_only_reloaded =
-        facts.has_available_pod && facts.group.is_some_and(|it| it.stage == Stage::Unconfirmed);
     // Only an exit counts against the stable revision. Any other error may be an outage that affects both.
     match cause {
         Cause::Exit => true,
         Cause::Rejected => facts.is_latest,
-        Cause::Health => facts.is_latest && (facts.has_working_peer || is_only_reloaded),
+        Cause::Health => facts.is_latest && facts.has_working_peer,
         Cause::Reload => false,
     }
 }

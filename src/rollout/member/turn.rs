@@ -76,7 +76,7 @@ impl Member {
             (Stage::Canary, Some(_)) if self.is_canary(group) => true,
             (Stage::Canary, Some(other)) => other.was_down && !self.is_down() && can_judge,
             (Stage::Repairing, _) => self.is_down(),
-            (Stage::Proven | Stage::Unconfirmed, _) => true,
+            (Stage::Proven, _) => true,
             (Stage::Promoted | Stage::Failed(_), _) => false,
         };
         may_attempt.then_some(Turn::Change {

@@ -9,11 +9,11 @@ use std::time::Duration;
 use super::{SETTINGS, config_maps};
 use crate::{
     AttemptProgress, AttemptSpec, Canary, Cause, CheckResult, ConfigMapRevision,
-    ConfigMapRevisionId, ErrorKind, Event, Evidence, Failure, Group, Input, Load, Local, Member,
+    ConfigMapRevisionId, ErrorKind, Event, Failure, Group, Input, Load, Local, Member,
     MemberConfig, MemberHealth, Outcome, Output, Owner, Peer, PodId, Promotion, Rejection, Request,
     Response, Role, RolloutError, RolloutState, RolloutWatchUpdate, Row, STATE_ANNOTATION, Scope,
-    SecretProgress, SecretsId, Slot, StableTemplate, Stage, TemplateHash, TemplateId, TestResults,
-    Update, Workload, WorkloadKind, WorkloadRef,
+    SecretProgress, SecretsId, Slot, StableTemplate, Stage, StartResult, Starts, TemplateHash,
+    TemplateId, Update, Workload, WorkloadKind, WorkloadRef,
 };
 
 /// The Pod of the member under test. It has the last name, so it does not wait for the writes of its peers.
@@ -37,7 +37,7 @@ pub const FOLLOWER: Option<Role> = Some(Role::Follower);
 const HORIZON: Duration = Duration::from_secs(3600);
 
 /// The content of the ConfigMaps. `A` is stable at first, `B` is an edit, and `C` is a later edit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Revision {
     A,
     B,
@@ -116,6 +116,7 @@ pub fn stable_group() -> Group {
         stable_context: None,
         previous: None,
         stored_size: Some(stable.size()),
+        starts: Starts::new(stable.id()),
         target: stable.id(),
         stage: Stage::Proven,
         canary: None,
@@ -135,7 +136,6 @@ pub fn stable_row() -> Row {
         slot: None,
         drain: None,
         outcome: Outcome::Applied,
-        evidence: Some(Evidence::Tested),
         is_unchanged: false,
         check: CheckResult::Passed,
         secrets: SecretsId::default(),
@@ -288,23 +288,30 @@ impl Fixture {
         self.local(|it| it.written = granted)
     }
 
-    /// The program has loaded the files with these results, and has passed a health check.
-    pub fn healthy_with(self, results: TestResults) -> Self {
+    /// The program has started with the files or confirmed their reload, and has passed a health check.
+    pub fn healthy(self) -> Self {
         let this = self.writes();
-        let (revision, number) = (this.revision().id(), this.attempt().number);
+        let (revision, attempt) = (this.revision().id(), this.attempt());
         this.local(|it| {
-            (it.applied, it.results) = (Some(revision), Some((revision, results)));
-            it.progress = Some((number, AttemptProgress::Healthy));
+            if attempt.needs_start || it.started_with.is_none() {
+                (it.started_with, it.start_result) = (Some(revision), Some(StartResult::Healthy));
+            }
+            (it.applied, it.loaded, it.failed_start) = (Some(revision), Some(revision), None);
+            it.progress = Some((attempt.number, AttemptProgress::Healthy));
             it.health = MemberHealth::Healthy;
         })
     }
 
-    /// The files have passed the check, and the program has confirmed them and is healthy.
-    pub fn healthy(self) -> Self {
-        self.healthy_with(TestResults {
-            is_checked: true,
-            is_confirmed: true,
-            ..TestResults::default()
+    /// The program exits before it has passed a health check.
+    pub fn cannot_start(self) -> Self {
+        let this = self.writes();
+        let (revision, number) = (this.revision().id(), this.attempt().number);
+        let error = AttemptProgress::Error(Cause::Exit, "error".into());
+        let this = this.unready(ME);
+        this.local(|it| {
+            (it.started_with, it.start_result, it.failed_start) = (None, None, Some(revision));
+            (it.progress, it.applied) = (Some((number, error)), None);
+            it.health = MemberHealth::Failing;
         })
     }
 
@@ -469,10 +476,10 @@ impl Fixture {
             .group(|it| it.rows.extend([(PodId::of(pod), stable_row())]))
     }
 
-    /// Another Pod has an edit. It has no evidence for it, and no copy of it.
+    /// Another Pod has an edit. It has no copy of it.
     pub fn runs(self, pod: &str, revision: Revision) -> Self {
         self.row(pod, |it| {
-            (it.revision, it.evidence, it.is_fallback) = (revision.id(), None, false);
+            (it.revision, it.is_fallback) = (revision.id(), false);
         })
     }
 
@@ -628,6 +635,15 @@ impl Fixture {
             | Request::PatchShard(_)
             | Request::Survey => {
                 return Err(RolloutError::new(ErrorKind::Rejected, "forbidden"));
+            }
+            // The revisions have become stable in alphabetical order.
+            Request::Predecessors { revision, started } => {
+                let older = [Revision::C, Revision::B, Revision::A].into_iter();
+                let older = older.filter(|it| {
+                    *it < Revision::of(revision)
+                        && started.is_none_or(|started| Revision::of(started) <= *it)
+                });
+                Response::Predecessors(revision, older.map(Revision::content).collect())
             }
             Request::StoredCopy(id) => {
                 Response::StoredCopy(version, Ok(Revision::of(id).content()))

@@ -17,7 +17,6 @@ pub(super) fn group() -> Group {
         slot,
         drain: None,
         outcome: Outcome::Applied,
-        evidence: Some(crate::Evidence::Tested),
         secrets: crate::SecretsId::default(),
         load: crate::Load::Loaded,
         role: None,
@@ -43,6 +42,7 @@ pub(super) fn group() -> Group {
         secret_floor: None,
         warnings: Vec::new(),
         stored_size: Some(10),
+        starts: crate::Starts::default(),
         target,
         stage: Stage::Canary,
         canary: Some(Canary {
@@ -156,10 +156,13 @@ fn patch_has_precondition_and_replaces_stored_copy() {
         json!({"metadata": {"resourceVersion": "7", "annotations": annotations}})
     );
     next.group.as_mut().unwrap().stable = group().target;
-    let mut patch = Patch::new("7", &previous, next);
-    patch.store = Some(config_maps("new"));
-    let data = patch.to_json()["binaryData"].take();
     let key = |value| stored_copy_key(config_maps(value).id());
+    let stored = [(key("old"), config_maps("old").encode())].into();
+    let patch = Patch::storing("7", &previous, next, Some(config_maps("new")));
+    let data = patch
+        .with_data(&stored, history::Origin::default())
+        .to_json()["binaryData"]
+        .take();
     assert_eq!(data.get(key("old")), Some(&json!(null)));
     assert!(data[key("new")].is_string());
 }

@@ -14,6 +14,7 @@ macro_rules! table {
 mod alone;
 mod limits;
 mod rule_01_latest;
+mod rule_02_replay;
 mod rule_02_start;
 mod rule_03_release;
 mod rule_04_canary;
@@ -33,7 +34,7 @@ use super::fixture::Revision::{A, B, C};
 use super::fixture::When::{After, Immediately, Never};
 use super::fixture::{Fixture, ME, NEW, OLD, PEER, Revision, THIRD, When, new_pod};
 use crate::Cause::{Exit, Health, Rejected, Reload};
-use crate::{Slot, Stage, TemplateHash, TemplateId, TestResults};
+use crate::{Slot, Stage, TemplateHash, TemplateId};
 
 const WINDOW: Duration = SETTINGS.stability_window;
 const TIMEOUT: Duration = SETTINGS.timeout;
@@ -133,11 +134,6 @@ impl Fixture {
 
     fn peers_are_down(self) -> Self {
         self.unready(PEER).unready(THIRD)
-    }
-
-    /// The program works, but nothing shows that a new Pod could start with its files.
-    fn works_untested(self) -> Self {
-        self.healthy_with(TestResults::default()).ready(ME)
     }
 
     /// Another Pod has the template `NEW`.

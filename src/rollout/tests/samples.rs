@@ -21,26 +21,15 @@ fn pick<T: Clone>(line: usize, variants: &[T]) -> T {
 }
 
 fn row(line: usize) -> Row {
-    use Evidence::{FailedStart, NoCheck, NoCheckOrReload, NoInstall, NoReload, Tested, Unneeded};
     use Load::{Loaded, Rejected, Unconfirmed};
     use Outcome::{Applied, Broken, Signaled};
     let revision = config_maps("web", "new").id();
-    let evidence = [
-        Unneeded,
-        NoCheck,
-        NoReload,
-        NoCheckOrReload,
-        NoInstall,
-        FailedStart,
-        Tested,
-    ];
     let secret = [("key".to_owned(), "value".into())].into();
     Row {
         revision,
         slot: pick(line, &[None, Some(Slot::Reload), Some(Slot::Restart)]),
         drain: None,
         outcome: pick(line, &[Outcome::Pending, Signaled, Applied, Broken]),
-        evidence: evidence.get(line).copied(),
         is_unchanged: line == 1,
         check: CheckResult::Passed,
         secrets: SecretsId::of(&["tls".into()], [("uid", &secret)]),
@@ -89,6 +78,7 @@ fn state(line: usize, stage: Stage) -> RolloutState {
         stable_context: None,
         previous: None,
         stored_size: Some(10),
+        starts: crate::Starts::default(),
         target: config_maps("web", "new").id(),
         stage,
         canary: Some(Canary {
@@ -113,7 +103,8 @@ fn variants_in_samples_keep_their_meaning() {
         Stage::Canary,
         Stage::Repairing,
         Stage::Proven,
-        Stage::Unconfirmed,
+        // The stage `unconfirmed`, which ends with another last window.
+        Stage::Proven,
         Stage::Promoted,
     ];
     let failures = [Cause::Rejected, Cause::Reload, Cause::Exit, Cause::Health].map(|cause| {

@@ -78,7 +78,7 @@ impl Configuration {
                 .is_some_and(|it| it.has_same_content(&loaded.revision));
         let load = if loaded.revision.secrets != latest.secrets || restarts_for_state {
             Load::Pending
-        } else if self.passed.secrets == Some(latest.secrets) {
+        } else if self.loads.secrets == Some(latest.secrets) {
             Load::Loaded
         } else {
             Load::Unconfirmed

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files, action};
+use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::renderer::RenderedConfig;
 use kubesup_render::roles::Roles;
-use kubesup_settings::Hook;
+use kubesup_rollout::ReplayPhase;
 use kubesup_state::ClusterState;
 
-use super::evidence::Edit;
 use super::message::{Conclusion, Facts, Output, RestartTurn};
 use super::revisions::{Candidate, Revision};
 use super::start_gate::{LeaderWait, StartGate};
@@ -349,7 +348,8 @@ impl Configuration {
         let program = facts.program;
         let needs_restart = update.candidate.is_some()
             && !program.wants_restart()
-            && program.would_restart(files, environment, self.prefers_restart(&update));
+            && (program.would_restart(files, environment, self.prefers_restart(&update))
+                || (program.may_reload() && self.needs_start(&update)));
         if needs_restart {
             self.updater.postpone(update, write);
             self.outputs.push(Output::RestartRequired);
@@ -384,6 +384,14 @@ impl Configuration {
             .is_some_and(|it| it.prefers_restart)
             && is_attempted(update)
             && !self.loaded.as_ref().is_some_and(is_attempted)
+    }
+
+    /// Returns whether the rollout needs a start with an update's ConfigMaps, and the program has started with others.
+    pub(super) fn needs_start(&self, update: &DiskUpdate) -> bool {
+        let started_with = self.last_start.revision();
+        self.revisions.attempt().is_some_and(|it| it.needs_start)
+            && self.revisions.is_attempted(&update.revision)
+            && started_with.is_some_and(|it| it != update.revision.config_maps.id())
     }
 
     /// Handles the result of a write.
@@ -430,7 +438,7 @@ impl Configuration {
             previous.and_then(DiskUpdate::leader) != Some(leader)
                 && (leader.is_self || self.updater.files() != files)
         });
-        self.track_evidence(&update, &rendered);
+        self.track_changes(&update, &rendered);
         self.ignored_check.record_written(&update);
         if self.restarts_window(&update.revision) {
             self.verifier.begin();
@@ -480,21 +488,10 @@ impl Configuration {
         self.deliver(update, kind, is_installed);
     }
 
-    /// Records the steps that a written update has passed or does not need, before it replaces the previous update.
-    fn track_evidence(&mut self, update: &DiskUpdate, rendered: &RenderedConfig) {
+    /// Records what a written update changes, and whether it was checked, before it replaces the previous update.
+    fn track_changes(&mut self, update: &DiskUpdate, rendered: &RenderedConfig) {
         let to = update.revision.config_maps.id();
-        if let (Some(written), Some(current)) = (self.written(), self.current.config())
-            && written.config_maps.id() != to
-        {
-            let (before, after) = (self.updater.files(), &rendered.tracked);
-            let edit = Edit {
-                from: written.config_maps.id(),
-                to,
-                changes_start: action::changes_start(&before, after)
-                    || current.environment != rendered.environment,
-                changes_install: action::changes_install(&before, after),
-            };
-            self.passed.carry_over(edit, self.revisions.stable());
+        if self.written().is_some_and(|it| it.config_maps.id() != to) {
             self.without_effect = Some(to);
         }
         let environment = self.current.config().map(|it| &it.environment);
@@ -502,12 +499,11 @@ impl Configuration {
             self.without_effect = None;
         }
         if update.is_checked {
-            self.passed.checked = Some(to);
-            self.passed.has_unchecked_secrets = false;
+            self.loads.has_unchecked_secrets = false;
         } else if self.written().map(|it| it.secrets) != Some(update.revision.secrets)
             && self.updater.files() != rendered.tracked
         {
-            self.passed.has_unchecked_secrets = true;
+            self.loads.has_unchecked_secrets = true;
         }
     }
 
@@ -543,8 +539,11 @@ impl Configuration {
         self.outputs.push(Output::CurrentChanged);
 
         // The leader is unknown during an offline start, so the program runs without a leader.
-        let has_leader =
-            facts.is_offline() || !facts.leadership.participates() || update.leader().is_some();
+        // Neither does a replay wait for one, because this member is no candidate until its end.
+        let has_leader = facts.is_offline()
+            || self.replay() != ReplayPhase::Idle
+            || !facts.leadership.participates()
+            || update.leader().is_some();
         self.startup.written(if has_leader {
             LeaderWait::Satisfied
         } else {
@@ -569,12 +568,6 @@ impl Configuration {
             let overridden = startup_log::overridden_hooks(&config.settings, &config.package);
             let lines = overridden.into_iter().map(LogRecord::info);
             self.outputs.extend(lines.map(Output::Log));
-        }
-        if self.loaded.is_none()
-            && !is_installed
-            && !self.updater.files().contains_key(Hook::Install.path())
-        {
-            self.passed.installed = Some(update.revision.config_maps.id());
         }
         let delivery = Delivery {
             kind,

@@ -22,21 +22,20 @@ impl Configuration {
             .map(|it| it.revision.config_maps.id());
         match command {
             Command::Restore => {
-                self.passed.started = delivered;
-                self.passed.has_reloaded_secrets = false;
+                if let Some(revision) = delivered {
+                    self.last_start.begin(revision);
+                }
+                self.loads.has_reloaded_secrets = false;
                 self.current.set_drifted(Vec::new());
                 self.verifier.begin_loading();
             }
-            Command::Start {
-                job: Hook::Install, ..
-            } => self.passed.installed = delivered,
             Command::Start {
                 job: Hook::Reconfigure | Hook::FileUpdated,
                 ..
             } => {
                 let [loaded, next] = [&self.loaded, &self.delivered]
                     .map(|it| it.as_ref().map(|it| it.revision.secrets));
-                self.passed.has_reloaded_secrets |= loaded != next;
+                self.loads.has_reloaded_secrets |= loaded != next;
                 self.verifier.begin_loading();
             }
             // Without a health check, only the probe can show that the new process works.
@@ -55,6 +54,9 @@ impl Configuration {
                 | Notice::NotStarted { .. }
                 | Notice::Unhealthy { .. }),
             ) if !facts.program.is_terminating() => {
+                if !matches!(notice, Notice::Unhealthy { .. }) {
+                    self.last_start.exited();
+                }
                 self.verifier
                     .exited(RevisionError::Exited(Box::new(notice.clone())));
             }
@@ -87,15 +89,10 @@ impl Configuration {
         if has_loaded && let Some(delivered) = &self.delivered {
             self.loaded = Some(delivered.clone().with_since(self.loaded.as_ref(), wall));
             if !status.signaled && !facts.program.has_unloaded_files() {
-                self.passed.applied = Some(delivered.revision.config_maps.id());
+                self.loads.applied = Some(delivered.revision.config_maps.id());
             }
-            if self
-                .passed
-                .secret_results(!status.signaled)
-                .evidence()
-                .is_enough()
-            {
-                self.passed.secrets = Some(delivered.revision.secrets);
+            if self.loads.has_tested_secrets(!status.signaled) {
+                self.loads.secrets = Some(delivered.revision.secrets);
             }
         }
         if self.may_verify(facts) {
@@ -139,6 +136,10 @@ impl Configuration {
             threshold: self.current.settings().health_check_threshold,
         };
         self.verifier.step(input, facts.now());
+        let has_check = facts.program.check_due().is_some() || self.program_probe(facts).is_some();
+        if condition == Condition::Healthy {
+            self.last_start.passed(has_check, window, facts.now());
+        }
         if self.verifier.take_check_request() {
             self.outputs.push(Output::CheckHealth);
         }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use deletion_delay::DeletionDelay;
 use kubesup_render::package::BasePackage;
-use kubesup_rollout::{AttemptSpec, ConfigMapRevisionId, Edits, Grant};
+use kubesup_rollout::{AttemptSpec, ConfigMapRevisionId, Edits, Grant, ReplayPhase};
 use kubesup_state::{Inputs, Part, Parts};
 pub(crate) use revision::Revision;
 
@@ -152,6 +152,12 @@ impl Revisions {
     /// Returns the group's stable revision.
     pub(crate) fn stable(&self) -> Option<ConfigMapRevisionId> {
         self.grant.as_ref()?.stable
+    }
+
+    pub(crate) fn replay(&self) -> ReplayPhase {
+        self.grant
+            .as_ref()
+            .map_or(ReplayPhase::Idle, |it| it.replay)
     }
 
     /// See [`Grant::forbids_peers`].

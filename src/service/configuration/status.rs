@@ -6,12 +6,13 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::{Files, Verification};
 use kubesup_render::package::{BasePackage, binds};
-use kubesup_rollout::{ConfigMapRevisionId, TestResults};
+use kubesup_rollout::{ConfigMapRevisionId, ReplayPhase};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings, truncate};
 use kubesup_state::pod::probes::ProbeTiming;
 use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 
+use super::last_start::LastStart;
 use super::message::Facts;
 use super::revisions::Revision;
 use super::start_gate::StartGate;
@@ -164,7 +165,7 @@ impl Configuration {
                 && self
                     .loaded
                     .as_ref()
-                    .is_some_and(|it| self.passed.applied != Some(it.revision.config_maps.id())),
+                    .is_some_and(|it| self.loads.applied != Some(it.revision.config_maps.id())),
             stable: self.verified_copy.clone(),
             is_rejected: self.revisions.errors().next().is_some()
                 || (self.written().is_none() && self.updater.error().is_some()),
@@ -297,7 +298,8 @@ impl Configuration {
         let is_decided =
             self.verifier.is_verified() || self.verifier.state() == ProgramState::Failing;
         // If the member keeps the ConfigMaps after the first exit, no rollback follows the next one either.
-        let can_roll_back = self.revisions.may_return() && !self.verifier.has_exited();
+        let can_roll_back = (self.revisions.may_return() && !self.verifier.has_exited())
+            || self.replay() == ReplayPhase::Replaying;
         // A new Pod has no own copy to roll back to.
         let attempted = self.revisions.attempt().map(|it| it.config_maps.id());
         let is_unstable = self
@@ -308,9 +310,14 @@ impl Configuration {
             has_fallback: can_roll_back || (is_unstable && !self.verifier.has_exited()),
             checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
             can_roll_back,
+            needs_restart: self
+                .delivered
+                .as_ref()
+                .is_some_and(|it| self.needs_start(it)),
             awaits_edit: self.revisions.has_unrejected(),
             is_rolling_back: !is_frozen
                 && (self.revisions.due_rollback().is_some()
+                    || self.replay() == ReplayPhase::Reading
                     || schedule::is_rolling_back(&self.revisions, &self.updater)),
         }
     }
@@ -355,7 +362,7 @@ impl Configuration {
     /// Returns the attempted ConfigMaps if the program started with them or confirmed their reload.
     pub(crate) fn applied(&self) -> Option<ConfigMapRevisionId> {
         let attempted = self.revisions.attempt()?.config_maps.id();
-        self.passed.applied.filter(|applied| *applied == attempted)
+        self.loads.applied.filter(|applied| *applied == attempted)
     }
 
     /// Returns the ConfigMaps on disk if their edit has changed neither a file nor the environment.
@@ -363,10 +370,18 @@ impl Configuration {
         self.without_effect
     }
 
-    /// Returns the attempted ConfigMaps, and their results in this container.
-    pub(crate) fn results(&self) -> Option<(ConfigMapRevisionId, TestResults)> {
-        let attempted = self.revisions.attempt()?.config_maps.id();
-        Some((attempted, self.passed.results(attempted)))
+    /// Returns the ConfigMaps that the program has last loaded.
+    pub(crate) fn loaded(&self) -> Option<ConfigMapRevisionId> {
+        Some(self.loaded.as_ref()?.revision.config_maps.id())
+    }
+
+    pub(crate) fn last_start(&self) -> &LastStart {
+        &self.last_start
+    }
+
+    /// Returns whether the program uses older revisions, because it cannot start with the stable revision.
+    pub(crate) fn replay(&self) -> ReplayPhase {
+        self.revisions.replay()
     }
 
     /// Returns the cluster state on disk, and the own copy if it differs, once the program has been healthy.

@@ -33,6 +33,7 @@ impl Service {
         let status = self.lifecycle.status();
         self.leadership
             .record_promotion(self.promotion_progress(&status), self.now());
+        self.leadership.set_replaying(self.is_replaying());
         self.leadership
             .update(&self.lifecycle, self.clocks, &mut self.outputs);
         let action = self.leadership.next_action();

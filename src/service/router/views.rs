@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kubesup_election::Role;
 use kubesup_lifecycle::status::Phase;
+use kubesup_rollout::ReplayPhase;
 use kubesup_settings::{Settings, truncate};
 use kubesup_state::{DesiredWatches, Leader, LocalPod};
 
@@ -35,6 +36,11 @@ impl Service {
 
     pub(super) fn is_ending(&self) -> bool {
         self.lifecycle.is_terminating() || self.shutdown != ShutdownState::No
+    }
+
+    /// Returns whether the program may have an older revision. The Pod must then neither be ready nor lead.
+    pub fn is_replaying(&self) -> bool {
+        self.configuration.replay() != ReplayPhase::Idle
     }
 
     pub(super) fn is_loading(&self) -> bool {
@@ -109,6 +115,7 @@ impl Service {
             binds: configuration.binds().to_vec(),
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
+            is_replaying: self.is_replaying(),
             restart_wait: self.restart_gate.wait(),
             checking: configuration.is_checking(),
             ignored_check: configuration.ignored_check(),

@@ -198,7 +198,7 @@ fn wait_for_completion(namespace: &Namespace<'_>, size: u8, previous: &Value) ->
         let state: Value = serde_json::from_str(text.map_or("null", String::as_str)).expect("JSON");
         let group = &state["group"];
         assert!(
-            group["stage"]["failed"].is_null() && group["stage"] != "unconfirmed",
+            group["stage"]["failed"].is_null(),
             "the rollout cannot complete: {group}"
         );
         let rows = group["rows"].as_array().into_iter().flatten();

@@ -8,7 +8,7 @@ use crate::world::Edit::{
 use crate::world::{
     CHART, Change, Channel, Image, Reload, SecretSource, Setup, Strategy, World, pod_name,
 };
-use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing, Unconfirmed};
+use kubesup_rollout::RolloutPhase::{Complete, Failed, Progressing};
 use kubesup_rollout::{Problem, Wait};
 
 fn chart(replicas: usize, reload: Reload) -> World {
@@ -124,19 +124,18 @@ fn stalled_release_keeps_files_of_earlier_edits() {
 }
 
 #[test]
-fn files_of_slow_release_never_become_stable() {
+fn new_pod_starts_after_slow_release_with_ignored_files() {
     let mut world = chart(3, Reload::Signal);
     world.change(Change::Edit(Typo));
     world.run(20);
-    for image in [Image::V2, Image::V1] {
-        world.change(Change::Image(image));
-        world.run(200);
-        assert_eq!(world.group().stable, Old.config_maps(0).id());
-    }
-    assert_eq!(world.gate(), Unconfirmed);
-    world.change(Change::Edit(New));
-    world.run(10);
+    world.change(Change::Image(Image::V2));
+    world.run(200);
     assert_eq!(world.group().stable, Old.config_maps(0).id());
+    world.change(Change::Image(Image::V1));
+    world.run(200);
+    assert_ne!(world.gate(), Complete);
+    world.change(Change::Scale(4));
+    world.within(30, |it| it.all_run(Old));
 }
 
 #[test]

@@ -33,16 +33,15 @@ pub(super) fn after(change: Change) -> World {
 }
 
 #[test]
-fn typo_after_signal_is_never_stable() {
+fn typo_after_signal_is_unconfirmed_until_start_fails() {
     let mut world = group(3, Reload::Signal);
     world.change(Change::Edit(Typo));
     world.assert_gate_exits(80, Unconfirmed);
     world.change(Change::Scale(4));
     world.within(15, |it| it.all_run(Old));
-    world.assert_settles(Unconfirmed, Old);
-    assert_eq!(world.group().stable, Old.config_maps(0).id());
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.group().starts.last, Some(Old.config_maps(0).id()));
     assert!(world.log.restarts.is_empty());
-    assert_eq!(world.gate_result(), Some(Unconfirmed));
     assert_no_errors(&mut world);
 }
 

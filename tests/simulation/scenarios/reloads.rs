@@ -42,16 +42,16 @@ const PRINTING: Setup = Setup {
 };
 
 #[test]
-fn unconfirmed_reload_is_stable_after_container_restart() {
+fn unconfirmed_reload_counts_as_started_after_container_restart() {
     for (replicas, setup, signals) in [(1, SIGNALED, 1), (3, SIGNALED, 3), (3, WATCHING, 0)] {
         let mut world = World::new(Setup { replicas, ..setup });
         world.change(Change::Edit(New));
         finish(&mut world, Unconfirmed, New);
         assert_eq!(world.log.starts, []);
         assert_eq!(world.log.count("gets a reload request"), signals);
-        assert_ne!(world.group().stable, world.group().target);
+        assert_ne!(world.group().starts.last, Some(world.group().target));
         world.change(Change::Crash(0));
-        world.within(60, |it| it.group().stable == it.group().target);
+        world.within(60, |it| it.group().starts.last == Some(it.group().target));
         finish(
             &mut world,
             if replicas == 1 { Complete } else { Unconfirmed },

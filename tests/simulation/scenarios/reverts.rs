@@ -1,6 +1,6 @@
 //! Runs edits that restore the previous stable revision.
 
-use kubesup_rollout::RolloutPhase::{Complete, Failed, Unconfirmed};
+use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
 use super::assert_no_errors;
 use crate::world::Edit::{New, Old, Unhealthy};
@@ -58,19 +58,21 @@ fn revert_is_fast_after_failed_fix() {
 }
 
 #[test]
-fn revert_needs_no_evidence() {
-    let mut world = World::new(Setup {
-        has_check: false,
+fn reverted_edit_needs_canary_again() {
+    let large = Setup {
+        replicas: 8,
+        size_limit: Some(6),
         ..SETUP
-    });
-    world.change(Change::Edit(New));
-    world.assert_settles(Unconfirmed, New);
-    for pod in 0..3 {
-        world.change(Change::Delete(pod));
-        world.assert_settles(Complete, New);
+    };
+    for setup in [SETUP, large] {
+        let mut world = World::new(setup);
+        for (edit, skips_canary) in [(New, false), (Old, true), (New, false), (Old, true)] {
+            world.change(Change::Edit(edit));
+            world.run(25);
+            assert_eq!(world.all_run(edit), skips_canary, "{edit:?}");
+            world.within(150, |it| it.gate() == Complete);
+        }
     }
-    world.change(Change::Edit(Old));
-    world.assert_settles(Complete, Old);
 }
 
 #[test]

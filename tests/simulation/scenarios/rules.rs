@@ -305,17 +305,17 @@ fn restart_edit_waits_for_unready_pod() {
 }
 
 #[test]
-fn signaled_edit_is_stable_after_startup() {
+fn signaled_edit_is_confirmed_by_startup() {
     for replicas in [1, 3] {
         let mut world = group(replicas, Reload::Signal);
         world.change(Change::Edit(New));
         world.within(60, |it| it.all_run(New));
         world.assert_settles(Unconfirmed, New);
         assert!(world.log.restarts.is_empty());
-        assert_ne!(world.group().stable, world.group().target);
+        assert_ne!(world.group().starts.last, Some(world.group().target));
         world.change(Change::Delete(0));
         world.assert_settles(if replicas == 1 { Complete } else { Unconfirmed }, New);
-        assert_eq!(world.group().stable, world.group().target);
+        assert_eq!(world.group().starts.last, Some(world.group().target));
     }
 }
 
@@ -522,7 +522,12 @@ fn crash_looping_container_does_not_fail_reload() {
     world.run(10);
     world.change(Change::Edit(New));
     world.settle();
-    assert_eq!(world.log.reasons(), ["RolloutStarted", "RolloutComplete"]);
+    let mut reasons = world.log.reasons();
+    reasons.dedup();
+    assert_eq!(
+        reasons,
+        ["RolloutStarted", "RolloutComplete", "RolloutFallbackFailed"]
+    );
 }
 
 #[test]
@@ -585,6 +590,10 @@ fn new_pod_starts_latest_without_stored_copy() {
         assert_eq!(world.errors(3), [problem.to_string()]);
         world.change(Change::Edit(Newer));
         world.assert_settles(Complete, Newer);
+        let problem = Problem::StartedCopy(world.group().stable);
+        assert_eq!(world.errors(3), [problem.to_string()]);
+        world.change(Change::Delete(0));
+        world.assert_settles(Complete, Newer);
         assert_eq!(world.errors(3), [""; 0]);
     }
 }
@@ -646,7 +655,7 @@ fn reset_tries_failed_edit_on_one_canary() {
         world
             .stored_copies
             .keys()
-            .eq([&stored_copy_key(world.group().stable)])
+            .eq(["history", &stored_copy_key(world.group().stable)])
     );
 }
 

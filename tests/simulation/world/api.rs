@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::ByteString;
+use kubesup_rollout::history::{self, Origin};
 use kubesup_rollout::{
     ConfigMapRevision, ErrorKind, Patch, Request, Response, RolloutError, RolloutState,
     RolloutWatchUpdate, STATE_ANNOTATION, StateError, StoredCopyError, WAVES_ANNOTATION,
@@ -301,6 +302,7 @@ impl World {
             (
                 Request::Write(_)
                 | Request::StoredCopy(_)
+                | Request::Predecessors { .. }
                 | Request::State
                 | Request::CreateShard(_),
                 Access::Missing,
@@ -342,6 +344,10 @@ impl World {
                 Response::ConfigMaps(Some(self.edits[name].config_maps(name).id()))
             }
             (Request::Pods, _) => Response::Pods(self.peers().iter().map(|it| it.id).collect()),
+            (Request::Predecessors { revision, started }, _) => {
+                let older = history::predecessors(&self.stored_copies, revision, started);
+                Response::Predecessors(revision, older)
+            }
             (Request::StoredCopy(revision), _) => {
                 let bytes = self
                     .stored_copies
@@ -354,6 +360,7 @@ impl World {
     }
 
     pub(super) fn write(&mut self, patch: &Patch) -> Response {
+        let patch = (patch.clone()).with_data(&self.stored_copies, Origin::default());
         let (patch, version) = (patch.to_json(), self.version.to_string());
         if patch["metadata"]["resourceVersion"] != version || self.access != Access::Full {
             return Response::Conflict;

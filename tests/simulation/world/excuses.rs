@@ -284,7 +284,7 @@ impl World {
             }
             Excuse::Failover => pod.is_some_and(Pod::awaits_role),
             Excuse::RecentFault => pod.is_some_and(|it| self.has_recent_fault(it)),
-            // In a rollout, an unconfirmed edit does not become stable, but leaves a broken program as it is.
+            // In a rollout, an ignored edit leaves a broken program as it is.
             Excuse::UnconfirmedReload if setup.has_canary && guarantee == RollsBack => {
                 pod.is_some_and(|it| self.keeps_previous_edit(it))
             }
@@ -300,10 +300,9 @@ impl World {
                     .all(|(_, it)| it.history.edit_in_update == Some(Edit::OutOfMemory));
                 is_released || targets.contains(&Edit::OutOfMemory)
             }
-            // In a rollout, the kubelet's verdict and the evidence count too.
+            // In a rollout, the kubelet's verdict counts too, and a new program can start with an older revision.
             Excuse::UndetectedHarm => targets.iter().any(|it| {
-                let is_detected = matches!(it, Edit::Unready | Edit::Typo | Edit::ReloadOnly)
-                    && !self.is_wrongly_passed(*it);
+                let is_detected = matches!(it, Edit::Unready | Edit::Typo | Edit::ReloadOnly);
                 !(self.can_return_to(*it)
                     || setup.has_canary && (is_detected || it.harms_only_leader()))
             }),

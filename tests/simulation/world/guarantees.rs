@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kubesup_rollout::{RolloutPhase, RolloutState, Verdict};
 
-use super::pod::Pod;
+use super::pod::{Pod, ProbeTarget};
 use super::program::Content;
 use super::{Change, Edit, Reload, World};
 use crate::secs;
@@ -23,7 +23,7 @@ pub enum Guarantee {
     OneCanary,
     /// No working member applies an edit during the workload's update.
     NoEditDuringUpdate,
-    /// A bad edit never becomes stable, nor does an edit that prevents startup and lacks evidence, or harms the leader.
+    /// An edit never becomes stable if the running programs do not work with it, or if it harms the leader.
     StableWorks,
     /// A container that has long run the group's revision never loads a forged revision.
     NoForgery,
@@ -57,9 +57,10 @@ pub enum Guarantee {
     /// The gate succeeds only if every available Pod has loaded the latest edit and Secret, and a
     /// leader is promoted if the group needs one. A reload hook that hides a failed reload is not covered.
     TrueSuccess,
-    /// In the end, a new Pod starts although the latest edit prevents startup, and reports that in an Event. An edit
-    /// that a check and a confirmed reload have both passed is not covered.
+    /// In the end, a new Pod starts although the latest edit prevents startup, and reports that in an Event.
     NewPodStarts,
+    /// If `/readyz` is its probe, that Pod becomes ready only with an edit that a running program has too.
+    KeepsAccessRules,
     /// In the end, all Pods work if the latest edit is good.
     Recovers,
     /// In the end, Pods that worked before a bad edit work again.
@@ -291,13 +292,9 @@ impl World {
             && matches!(self.setup.reload, Reload::Signal | Reload::Blind)
     }
 
-    /// Returns whether both the check and a confirmed reload pass the edit, although it prevents startup.
-    pub(super) fn is_wrongly_passed(&self, edit: Edit) -> bool {
-        let is_confirmed = matches!(
-            (edit, self.setup.reload),
-            (Edit::ReloadOnly, Reload::Confirming | Reload::Blind) | (Edit::Typo, Reload::Blind)
-        );
-        self.setup.has_check && is_confirmed
+    /// Returns whether a running program works after it has received the edit, although the edit prevents startup.
+    fn passes_reload(&self, edit: Edit) -> bool {
+        self.is_ignored(edit) || (edit == Edit::ReloadOnly && self.setup.reload != Reload::Restart)
     }
 
     /// Adds a Pod to a working group whose latest edit prevents startup.
@@ -306,18 +303,19 @@ impl World {
         let is_whole = !self.is_updating() && replicas > 0 && self.working().count() == replicas;
         let is_covered = targets
             .iter()
-            .all(|it| self.is_good(*it) || (it.prevents_start() && !self.is_wrongly_passed(*it)));
+            .all(|it| self.is_good(*it) || it.prevents_start());
         if !(self.setup.has_canary && self.latest().prevents_start() && is_whole && is_covered) {
             return;
         }
         let index = self.pods.len();
+        let running: Vec<_> = self.working().map(Pod::loaded).collect();
         self.log.events.clear();
         self.change(Change::Scale(u8::try_from(replicas + 1).unwrap()));
         let has_started = |world: &World| {
             let works = world
                 .pods
                 .get(index)
-                .is_some_and(|it| world.has_worked(it, secs(1)));
+                .is_some_and(|it| it.is_available() && world.has_worked(it, secs(1)));
             works
                 && world
                     .log
@@ -327,6 +325,10 @@ impl World {
         };
         self.advance(self.setup.timeout, has_started);
         self.require(Guarantee::NewPodStarts, Some(index), has_started(self));
+        if has_started(self) && self.setup.probe_target == ProbeTarget::Kubesup {
+            let is_like_peer = running.contains(&self.pods[index].loaded());
+            self.require(Guarantee::KeepsAccessRules, Some(index), is_like_peer);
+        }
     }
 
     pub(super) fn check_write(&mut self, previous: &RolloutState) {
@@ -357,7 +359,7 @@ impl World {
             self.require(
                 Guarantee::StableWorks,
                 None,
-                works || self.is_wrongly_passed(edit),
+                works || self.passes_reload(edit),
             );
         }
     }

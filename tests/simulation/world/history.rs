@@ -386,11 +386,8 @@ impl World {
         let is_quiet = self.scheduled.is_empty() && self.history.changed_at() + long <= now;
         if is_quiet && available > 0 && !self.is_updating() && self.active().all(is_settled) {
             self.history.settled_at = now;
-            // Without evidence, the previous revision stays stable.
-            if self.setup.has_evidence() {
-                self.history.forged_with.take_if(|it| *it != latest);
-                self.history.targets.retain(|it| *it == latest);
-            }
+            self.history.forged_with.take_if(|it| *it != latest);
+            self.history.targets.retain(|it| *it == latest);
             self.history.lost.clear();
             self.history.early.clear();
             self.history.canaries.clear();

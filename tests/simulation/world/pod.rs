@@ -218,9 +218,12 @@ impl World {
     pub(super) fn passes_probe(&self, index: usize) -> bool {
         let pod = &self.pods[index];
         match self.setup.probe_target {
-            ProbeTarget::Kubesup => pod
-                .program()
-                .is_some_and(|it| it.has_passed_last_check && !it.is_leaving),
+            ProbeTarget::Kubesup => {
+                let is_replaying =
+                    (pod.container.as_ref()).is_some_and(|it| it.service.is_replaying());
+                !is_replaying
+                    && (pod.program()).is_some_and(|it| it.has_passed_last_check && !it.is_leaving)
+            }
             ProbeTarget::Program => self.works(pod),
             ProbeTarget::Port => pod.loaded().is_some(),
         }

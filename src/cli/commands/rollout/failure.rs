@@ -21,6 +21,25 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
     let error = &report.details.program_error;
     let lines = match report.verdict() {
         Verdict::Failed => failed_edit(report)?,
+        Verdict::CannotStart(revision, failure) => {
+            let outcome = format!(
+                "New Pods cannot start with revision {revision}. Its start failed on {}",
+                failure.pod
+            );
+            let mut lines = cause_lines(&outcome, &failure.reason, error, &failure.pod);
+            if revision != report.latest.id() {
+                lines.push(format!(
+                    "No program has started with revision {} yet.",
+                    report.latest.id()
+                ));
+            }
+            lines.extend([
+                "The running programs have only reloaded it. A new Pod starts with an older revision, and then reloads this one.",
+                "Fix or revert the ConfigMap. The canary then restarts its program to test the start.",
+                "If the cause was temporary, delete one Pod. A successful start clears this failure.",
+            ].map(str::to_owned));
+            lines
+        }
         Verdict::Rejected { pod, rejection } => {
             let mut lines = cause_lines(
                 &format!("A change failed on {pod}"),

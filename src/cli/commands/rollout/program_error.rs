@@ -48,6 +48,17 @@ pub(crate) fn program_error(
     output.or(explanation.map(last_lines)).unwrap_or_default()
 }
 
+/// Returns the output of the last start that has failed with `revision`. A replay has reloaded that revision since.
+pub(super) fn start_error(history: &[Change], revision: ConfigMapRevisionId) -> Vec<String> {
+    let revision = revision.to_string();
+    let mut attempts = history.split_inclusive(|it| it.revision.is_some());
+    let output = attempts.find_map(|changes| {
+        let id = RevisionId::config_maps_of(changes.last()?.revision.as_deref()?);
+        (id == revision).then(|| last_output(changes.iter()))?
+    });
+    output.unwrap_or_default()
+}
+
 /// Returns the error behind a Pod's rejection. `is_final` is set if a Secret or a watched file is the cause.
 pub(super) fn current_error(
     status: ConfigurationBody,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kubesup_cluster::workload::WorkloadObject;
 use kubesup_rollout::{
-    ConfigMapRevision, Evidence, Group, MemberSummary, Problem, RolloutError, RolloutPhase, Slot,
-    Stage, Summary, Update, Verdict, Wait,
+    ConfigMapRevision, Group, MemberSummary, Problem, RolloutError, RolloutPhase, Slot, Stage,
+    Summary, Update, Verdict, Wait,
 };
 use kubesup_settings::{Settings, printable};
 use serde_json::{Value, json};
@@ -195,51 +195,20 @@ impl Report {
             Verdict::NoReplicas => {
                 "the workload has no replicas, so no Pod can test an edit".to_owned()
             }
-            Verdict::Unconfirmed(evidence) => format!(
-                "revision {latest} is unconfirmed, because {}",
-                self.explain(evidence)
-            ),
-            Verdict::UnconfirmedLoad(pods) => format!(
-                "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed or not checked a \
-                 reload of the current ConfigMaps and Secrets; use a check and a reload that confirms, \
-                 or run kubectl rollout restart",
+            Verdict::Unconfirmed(pods) => format!(
+                "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed a reload, or have not \
+                 checked a changed Secret; use a reload that confirms and a check, or run kubectl rollout restart",
                 self.summary.members.len()
             ),
+            Verdict::CannotStart(revision, _) => {
+                format!("new Pods cannot start with revision {revision}")
+            }
             Verdict::Rejected { pod, .. } => format!("a change failed on {pod}"),
             Verdict::FailedCheck(pod) => format!("the files of {pod} fail the check"),
             Verdict::NoLeader(_) => "the group has no leader".to_owned(),
             Verdict::Progressing | Verdict::Held | Verdict::Failed => self.next_step().to_string(),
         };
         printable::line(&line).into_owned()
-    }
-
-    /// Returns why this evidence is not enough, and the fixes.
-    fn explain(&self, evidence: Evidence) -> String {
-        let (cause, missing) = match evidence {
-            Evidence::FailedStart => {
-                let mut members = self.summary.members.iter();
-                let member =
-                    members.find(|it| it.row.is_some_and(|row| row.evidence == Some(evidence)));
-                let pod = member.map_or("a Pod", |it| &it.name);
-                return format!(
-                    "{pod} could not start with it; check the log of that Pod, and fix or revert the ConfigMap"
-                );
-            }
-            Evidence::NoInstall => {
-                return "the install hook has not run with it; run kubectl rollout restart"
-                    .to_owned();
-            }
-            Evidence::NoCheck => ("no check has tested it", "a check"),
-            Evidence::NoReload => (
-                "no program has confirmed a reload",
-                "a reload that confirms",
-            ),
-            _ => (
-                "nothing has checked it or confirmed a reload",
-                "a check and a reload that confirms",
-            ),
-        };
-        format!("{cause}; add {missing}, or run kubectl rollout restart")
     }
 
     /// Returns the next step of the rollout or the rollback.

@@ -20,7 +20,7 @@ use kubesup_state::rbac::{self, ROLLOUT_WRITES};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Action, Arguments};
-use super::program_error::{current_error, latest_error, of_log, program_error};
+use super::program_error::{current_error, latest_error, of_log, program_error, start_error};
 use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
@@ -271,6 +271,10 @@ impl<'a> SelectedGroup<'a> {
                     &failure.pod,
                     program_error(&history, group.target, &failure.reason),
                 )
+            }
+            (Verdict::CannotStart(revision, failure), _) => {
+                let history = history(&failure.pod).await;
+                explain(&failure.pod, start_error(&history, *revision))
             }
             (Verdict::Rejected { pod, rejection }, _) if let Some(it) = self.status(pod).await => {
                 let history = history(pod).await;

@@ -26,7 +26,6 @@ pub fn observe<'a>(group: &Group, situation: &Situation<'a>, host: &Host<'_>) ->
             template,
             fails_check: false,
             is_first_revision: false,
-            verified_evidence: None,
         }
     };
     Observation {
@@ -46,7 +45,6 @@ pub fn observe<'a>(group: &Group, situation: &Situation<'a>, host: &Host<'_>) ->
         window: windows.max().unwrap_or(host.settings.stability_window),
         reconnected_at: host.reconnected_at,
         member_wait: MemberWait::Once(host.settings.timeout),
-        times_evidence: true,
     }
 }
 

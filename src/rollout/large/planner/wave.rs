@@ -50,7 +50,7 @@ impl Scheduler<'_> {
         }
         match group.stage {
             Stage::Promoted => None,
-            Stage::Proven | Stage::Unconfirmed => self.largest(target, usize::MAX, &|_| true),
+            Stage::Proven => self.largest(target, usize::MAX, &|_| true),
             Stage::Failed(_) => self.retry_wave(),
             // A missing report may belong to a member that is testing the target.
             Stage::Canary | Stage::Repairing if census.any(Entry::is_awaited) => None,

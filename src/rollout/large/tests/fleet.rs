@@ -8,10 +8,10 @@ use crate::large::{Access, Era, Host, Permit, Planner, PlannerRole, Report, Shar
 pub use crate::tests::fixture::stable_row;
 use crate::tests::{SETTINGS, config_maps};
 use crate::{
-    ConfigMapRevision, ConfigMapRevisionId, Evidence, Group, MaxUnavailable, Outcome, Peer, PodId,
-    Request, RolloutPhase, RolloutState, Row, SecretsId, Shard, ShardId, SizeLimit, Slot,
-    StableTemplate, Stage, Summary, Survey, TemplateHash, TemplateId, Verdict, Waves, Workload,
-    WorkloadKind, WorkloadRef,
+    ConfigMapRevision, ConfigMapRevisionId, Group, MaxUnavailable, Outcome, Peer, PodId, Request,
+    RolloutPhase, RolloutState, Row, SecretsId, Shard, ShardId, SizeLimit, Slot, StableTemplate,
+    Stage, Summary, Survey, TemplateHash, TemplateId, Verdict, Waves, Workload, WorkloadKind,
+    WorkloadRef,
 };
 
 /// How long a change takes on one member.
@@ -94,6 +94,7 @@ impl Fleet {
             stable_context: None,
             previous: None,
             stored_size: Some(stable.size()),
+            starts: crate::Starts::default(),
             target: stable.id(),
             stage: Stage::Proven,
             canary: None,
@@ -355,8 +356,7 @@ impl Pod {
             if now < self.changed_at + CHANGE {
                 return false;
             }
-            (row.slot, row.outcome, row.evidence) =
-                (None, Outcome::Applied, Some(Evidence::Tested));
+            (row.slot, row.outcome) = (None, Outcome::Applied);
             self.peer.serving = true;
             return true;
         }
@@ -408,7 +408,6 @@ impl Pod {
                 _ => Slot::Reload,
             }),
             outcome: Outcome::Pending,
-            evidence: None,
             is_fallback: permit.edit.is_none(),
             exit_fails: permit.edit.is_some(),
             ..self.report.row

@@ -176,6 +176,7 @@ impl Member {
             if self.awaits_stored_copy(now) {
                 reads.push(Request::StoredCopy(group.stable));
             }
+            reads.extend(self.history_read());
             if self.large.is_planner() && self.has_new_edit() {
                 reads.push(Request::ConfigMaps);
             }
@@ -204,6 +205,9 @@ impl Member {
             return Some((StateWrite::of(RolloutState::new(Some(small))), herd));
         }
         let is_planner = self.large.is_planner();
+        if let Some(write) = self.plan_start(group, waves, now) {
+            return Some((write, if is_planner { Urgency::Urgent } else { herd }));
+        }
         if let Some(waves) = self.next_role(waves, now) {
             let write = StateWrite::of(RolloutState::with_waves(group.clone(), waves));
             return Some((write, if is_planner { Urgency::Urgent } else { herd }));
@@ -219,6 +223,19 @@ impl Member {
         }
         let (_, write) = self.large.term.as_ref()?.write.as_ref()?;
         Some((write.clone(), Urgency::Urgent))
+    }
+
+    /// Returns the write with the result of this member's start. Only a change of the phase needs a planner.
+    fn plan_start(&self, stored: &Group, waves: &Waves, now: Duration) -> Option<StateWrite> {
+        if !self.is_start_due(now) || self.group().is_none() {
+            return None;
+        }
+        let mut group = stored.clone();
+        self.record_start(&mut group);
+        if group.starts.failure != stored.starts.failure {
+            return Some(StateWrite::of(self.client.state().with_stage_of(group)));
+        }
+        (group != *stored).then(|| StateWrite::of(RolloutState::with_waves(group, waves.clone())))
     }
 
     /// Records that a write has been sent, because the planner's next write needs a new survey.

@@ -7,8 +7,8 @@ use crate::large::{Host, Planner, PlannerRole, SHARDS};
 use crate::member::timer::is_due;
 use crate::member::{ContainerHistory, Member};
 use crate::{
-    Evidence, Group, Load, MAX_STORED_BYTES, MemberHealth, Outcome, RolloutPhase, SecretProgress,
-    Stage, Survey, TemplateId, Waves,
+    Group, Load, MAX_STORED_BYTES, MemberHealth, Outcome, RolloutPhase, SecretProgress, Stage,
+    Survey, TemplateId, Waves,
 };
 
 /// The delay between two ranks of members that want to make the same write. Each rank has twice as many members as the
@@ -31,8 +31,6 @@ pub enum Concern {
     Update(u64),
     /// The member does not retry the failed target, because the examples show a Pod that works.
     Failing,
-    /// The member has evidence for an unconfirmed target.
-    Evidence,
     /// The member's rejection has begun or ended.
     Rejection(bool),
     /// The stable revision works with a Pod template that the state does not name.
@@ -220,15 +218,6 @@ impl Member {
                 concerns.push(Concern::Update(self.local.secret_changes));
             }
         } else if is_ready {
-            let has_evidence = row
-                .and_then(|row| row.evidence)
-                .is_some_and(Evidence::is_enough);
-            if group.stage == Stage::Unconfirmed
-                && self.attempted() == Some(group.target)
-                && has_evidence
-            {
-                concerns.push(Concern::Evidence);
-            }
             let has_new_template =
                 self.config.template_hash.is_some() && self.stable_template().is_none();
             if has_new_template && self.attempted() == Some(group.stable) && !group.is_release {

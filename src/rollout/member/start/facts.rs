@@ -37,7 +37,7 @@ pub struct Facts<'a> {
     pub has_failed: bool,
     /// The revision that has failed in the group, or on a member that is alone.
     pub recorded_failure: Option<ConfigMapRevisionId>,
-    /// The last revision with which the program of this Pod could not start.
+    /// The last revision with which the program of this Pod could not start, unless a replay may still help.
     pub failed_start: Option<ConfigMapRevisionId>,
 
     // The Pod templates.
@@ -103,7 +103,8 @@ impl Member {
             fallback: self.fallback_state(),
             has_failed: wanted.is_some_and(|it| self.has_failed(it)),
             recorded_failure: self.recorded_failure().map(|(revision, _)| revision),
-            failed_start: self.failed_start,
+            failed_start: (self.failed_start)
+                .filter(|it| !self.replay.is_first_round() || !self.may_fall_back_from(*it)),
             awaits_workload: self.owner.is_none() && now < self.workload_timeout_at(),
             workload_template: self.workload().map(|it| it.template),
             template_if_stable: self.stable_template(),

@@ -41,7 +41,6 @@ impl Default for Case {
                 is_updating: false,
                 has_restarting_peer: false,
                 has_working_peer: true,
-                has_available_pod: true,
             },
             group: Some(stable_group()),
         };
@@ -114,7 +113,6 @@ fn member_that_worked_fails_edit() {
         ("peer restarts after a failure", |c| _ = c.with(|it| (it.has_restarting_peer, it.has_failed) = (true, true)), [fails; 4]),
         ("own copy", |c| c.facts.is_copy = true, [Ignored(NoAlternative); 4]),
         ("promoted", |c| _ = c.stage(Stage::Promoted), [Ignored(Decided); 4]),
-        ("unconfirmed", |c| _ = c.stage(Stage::Unconfirmed), [Ignored(Decided); 4]),
         ("another edit is promoted", |c| c.stage(Stage::Promoted).group().target = C.id(), [fails; 4]),
         ("recovering", |c| c.facts.exposure = Exposure::Recovery, [Ignored(Recovering); 4]),
     ]);
@@ -170,9 +168,5 @@ fn only_exit_prevents_start_with_fallback() {
         ("edit", |c| _ = c.is_starting(), [true, false, true, true]),
         ("fallback", |c| c.is_starting().facts.is_latest = false, [false, false, true, false]),
         ("no peer works without it", |c| c.is_starting().facts.has_working_peer = false, [true, false, true, false]),
-        ("peers only reloaded it", |c| c.is_starting().stage(Stage::Unconfirmed).facts.has_working_peer = false, [true, false, true, true]),
-        ("those peers are down",
-            |c| _ = c.is_starting().stage(Stage::Unconfirmed).with(|it| (it.has_working_peer, it.has_available_pod) = (false, false)),
-            [true, false, true, false]),
     ]);
 }

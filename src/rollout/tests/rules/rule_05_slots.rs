@@ -88,13 +88,18 @@ fn member_frees_slot_when_healthy_and_ready() {
 /// A member also frees a slot that it cannot use, so that it does not block the group.
 #[test]
 fn member_frees_slot_that_it_cannot_use() {
-    let unconfirmed = || working().edit(B).stage(Stage::Unconfirmed).wait(DELAY);
+    let stable = || {
+        working()
+            .proven(B)
+            .group(|it| it.stable = B.id())
+            .wait(DELAY)
+    };
     table! { frees_slot;
         "it was down, and may never recover": down_canary().writes() => After(WINDOW);
         "it was down, and takes a second edit": down_canary().edit(C).wait(DELAY) => After(WINDOW);
         "it was down, and still fails": down_canary().fails(Health) => Immediately;
         "it was down, and is restarting": down_canary().wants_restart().restarts().fails(Health) => After(WINDOW);
-        "it rejects an edit that it cannot fail": unconfirmed().fails(Rejected) => Immediately;
+        "it rejects an edit that it cannot fail": stable().fails(Rejected) => Immediately;
         "the group cannot afford its restart": follower().unready(THIRD).wants_restart() => After(secs(3));
         "its containers cannot start": working().wants_restart().start().writes().start() => Immediately;
     }

@@ -6,13 +6,6 @@ use super::*;
 #[test]
 fn working_member_fails_edit_until_rollout_ends() {
     let last_window = || follower().works().verified().peers_run(B);
-    let unconfirmed = || {
-        follower()
-            .works_untested()
-            .verified()
-            .peers_run(B)
-            .wait(WINDOW)
-    };
     let peer_restarts = || follower().holds(THIRD, Slot::Restart);
     table! { fails_target;
         "the canary rejects it": canary().fails(Rejected) => Immediately;
@@ -23,7 +16,6 @@ fn working_member_fails_edit_until_rollout_ends() {
         "a later member is unhealthy": follower().fails(Health) => Immediately;
         "at the end of the last window": last_window().wait(secs(29)).fails(Exit) => Immediately;
         "the edit is stable": last_window().wait(WINDOW).fails(Exit) => Never;
-        "the edit is unconfirmed": unconfirmed().fails(Exit) => Never;
         "the edit is promoted": canary().promote().fails(Exit) => Never;
         "the container started with it": new_pod().proven(B).start().works().fails(Exit) => Never;
         "a peer's restart explains bad health": peer_restarts().fails(Health).frees(THIRD) => After(secs(5));

@@ -1,7 +1,6 @@
 //! Tests rule 8: the target becomes stable.
 
 use super::*;
-use crate::Evidence;
 use crate::tests::fixture::{FOLLOWER, VERIFIED_LEADER};
 
 /// Observes when `B` becomes stable.
@@ -12,11 +11,6 @@ fn becomes_stable(pod: Fixture) -> When {
 /// Returns a member that works with `B`, which the last member has just received.
 fn spread() -> Fixture {
     follower().works().verified().peers_run(B)
-}
-
-/// Returns the same member, but no member has evidence for `B`.
-fn untested() -> Fixture {
-    follower().works_untested().verified().peers_run(B)
 }
 
 /// The target becomes stable one stability window after every available member has it.
@@ -39,7 +33,6 @@ fn next_edit_ends_last_window() {
     table! { |pod| Revision::of(pod.stored().stable);
         "every member has the target": spread().edit(C) => B;
         "a member lacks it": follower().works().verified().edit(C) => A;
-        "it lacks evidence": untested().edit(C) => A;
         "the next edit reverts it": spread().edit(A) => A;
     }
 }
@@ -56,34 +49,6 @@ fn own_copy_of_all_members_becomes_stable() {
     table! { becomes_stable;
         "all have the copy": overtaken(replaced().works()).row(THIRD, |it| it.is_fallback = true) => Immediately;
         "one member has another copy": overtaken(replaced().works()) => Never;
-        "it lacks evidence": overtaken(replaced().works_untested()).row(THIRD, |it| it.is_fallback = true) => Never;
-    }
-}
-
-/// The revision must have enough evidence. Until then, the rollout is unconfirmed.
-#[test]
-fn target_without_evidence_is_unconfirmed() {
-    let started = TestResults {
-        has_started: true,
-        ..TestResults::default()
-    };
-    table! { |pod| (Revision::of(pod.stored().stable), pod.stored().stage.clone());
-        "enough evidence": spread().wait(WINDOW) => (B, Stage::Proven);
-        "no evidence before the window ends": untested().wait(secs(29)) => (A, Stage::Proven);
-        "no evidence after the window": untested().wait(WINDOW) => (A, Stage::Unconfirmed);
-        "a later start with it": untested().wait(WINDOW).healthy_with(started).verified() => (B, Stage::Proven);
-        "a peer has the evidence, and must decide":
-            untested().row(PEER, |it| it.evidence = Some(Evidence::Tested)).wait(WINDOW) => (A, Stage::Proven);
-    }
-}
-
-/// Running programs return to an unconfirmed target from a later edit, but new programs do not.
-#[test]
-fn only_running_program_returns_to_unconfirmed_edit() {
-    let failed = || untested().wait(WINDOW).edit(C).wait(DELAY).fails(Health);
-    table! { |pod| pod.revision();
-        "the running program": failed() => B;
-        "a new container": failed().start() => A;
     }
 }
 
@@ -110,21 +75,15 @@ fn last_window_outlasts_reconnection() {
         "a new Pod": started().verified().peers_run(B) => After(WINDOW);
         "a restarted container may have missed an outage": started().start().works().verified().peers_run(B) => After(secs(30) + WINDOW);
     }
-    table! { |pod| pod.time_until(|it| it.stored().stage == Stage::Unconfirmed);
-        "the target lacks evidence": untested().wait(secs(25)).outage(secs(10)) => After(secs(15) + WINDOW);
-    }
 }
 
-/// If the group elects a leader, the revision is neither stable nor unconfirmed until a leader has passed a window
-/// with it.
+/// If the group elects a leader, the revision is not stable until a leader has passed a window with it.
 #[test]
 fn rollout_ends_only_with_proven_leader() {
     let leader = |pod: Fixture| pod.follows().row(PEER, |it| it.role = VERIFIED_LEADER);
-    let has_ended =
-        |it: &Fixture| it.stored().stable == B.id() || it.stored().stage == Stage::Unconfirmed;
+    let has_ended = |it: &Fixture| it.stored().stable == B.id();
     table! { |pod| pod.time_until(has_ended);
         "no leader": spread().follows() => Never;
-        "no leader and no evidence": untested().follows() => Never;
         "no leader before the next edit": spread().follows().edit(C) => Never;
         "a peer has led for a window": leader(spread()) => After(WINDOW);
         "that peer is unavailable": leader(spread()).unready(PEER) => Never;

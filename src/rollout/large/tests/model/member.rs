@@ -10,7 +10,7 @@ use super::shared::{Cache, Shared};
 use crate::large::{Access, Era, Goal, Host, Permit, Planner, PlannerRole, Report, Reporter};
 use crate::member::RELEASE_DELAY;
 use crate::{
-    Canary, Cause, CheckResult, ConfigMapRevisionId, ErrorKind, Evidence, Failure, Group, Load,
+    Canary, Cause, CheckResult, ConfigMapRevisionId, ErrorKind, Failure, Group, Load,
     MaxUnavailable, Outcome, PodId, Request, Response, RolloutError, RolloutPhase, RolloutSettings,
     RolloutState, Row, SecretsId, Slot, Stage, Survey, Waves,
 };
@@ -232,7 +232,6 @@ impl SimMember {
             } else {
                 Outcome::Applied
             },
-            evidence: (!is_pending).then_some(Evidence::Tested),
             is_unchanged: false,
             check: CheckResult::Passed,
             secrets: SecretsId::default(),

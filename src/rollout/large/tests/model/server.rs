@@ -45,6 +45,7 @@ pub fn group(stage: Stage) -> Group {
         stable_context: None,
         previous: None,
         stored_size: None,
+        starts: crate::Starts::default(),
         target: *EDIT,
         stage,
         canary: None,

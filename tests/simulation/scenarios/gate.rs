@@ -1,99 +1,11 @@
-//! Runs edits that a running program cannot test, and changes that the gate must wait for.
+//! Runs changes that the gate must wait for.
 
-use kubesup_rollout::RolloutPhase::{Complete, Progressing, Unconfirmed};
-use kubesup_rollout::{Evidence, Role, Verdict, Wait};
+use kubesup_rollout::RolloutPhase::{Complete, Progressing};
+use kubesup_rollout::{Role, Verdict, Wait};
 use kubesup_service::Input;
 
-use crate::world::Edit::{New, Old, ReloadOnly, Typo, WrongPort};
-use crate::world::{CHART, Change, Image, Reload, SETUP, SecretSource, Setup, World, objects};
-
-#[test]
-#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
-fn new_pod_starts_after_edit_without_evidence() {
-    for base in [SETUP, CHART] {
-        for (reload, has_check, edit, evidence) in [
-            (Reload::Blind, false, Typo, Evidence::NoCheck),
-            (Reload::Confirming, false, ReloadOnly, Evidence::NoCheck),
-            (Reload::Signal, true, ReloadOnly, Evidence::NoReload),
-            (Reload::Signal, false, Typo, Evidence::NoCheckOrReload),
-        ] {
-            let mut world = World::new(Setup {
-                reload,
-                has_check,
-                ..base
-            });
-            world.change(Change::Edit(edit));
-            world.settle();
-            assert_eq!(world.verdict(), Verdict::Unconfirmed(evidence));
-            assert!(world.log.restarts.is_empty());
-
-            world.change(Change::Delete(0));
-            world.within(15, |it| it.working().count() == 3);
-            world.settle();
-            assert_eq!(world.verdict(), Verdict::Unconfirmed(Evidence::FailedStart));
-            assert!(world.log.reasons().contains(&"RolloutFallback"));
-            world.change(Change::Edit(Old));
-            world.assert_settles(Complete, Old);
-        }
-    }
-}
-
-#[test]
-fn new_pod_starts_if_edit_closely_follows_release() {
-    let mut world = World::new(Setup {
-        has_check: false,
-        ..SETUP
-    });
-    world.change(Change::Release(New, Image::V2));
-    world.within(60, |it| it.all_run(New));
-    world.change(Change::Edit(ReloadOnly));
-    world.assert_settles(Unconfirmed, ReloadOnly);
-    world.change(Change::Scale(4));
-    world.within(15, |it| it.working().count() == 4);
-}
-
-#[test]
-fn new_pod_that_is_never_healthy_returns_to_stable_revision() {
-    for (edit, seconds) in [(WrongPort, 300), (Old, 20)] {
-        let mut world = World::new(Setup {
-            has_check: false,
-            ..SETUP
-        });
-        world.change(Change::Edit(WrongPort));
-        world.assert_settles(Unconfirmed, WrongPort);
-        world.change(Change::Delete(0));
-        world.run(30);
-        assert_eq!(world.working().count(), 2);
-        world.change(Change::Edit(edit));
-        world.within(seconds, |it| it.working().count() == 3);
-    }
-}
-
-#[test]
-fn program_restarts_after_edit_without_evidence() {
-    let mut world = World::new(Setup {
-        has_check: false,
-        ..SETUP
-    });
-    world.change(Change::Edit(ReloadOnly));
-    world.assert_settles(Unconfirmed, ReloadOnly);
-    world.change(Change::Exit(0));
-    world.within(120, |it| it.working().count() == 3);
-    world.settle();
-}
-
-#[test]
-fn rollout_restart_completes_unchecked_edit() {
-    let mut world = World::new(Setup {
-        has_check: false,
-        ..SETUP
-    });
-    world.change(Change::Edit(New));
-    world.assert_settles(Unconfirmed, New);
-    world.change(Change::RestartPods);
-    world.within(120, |it| it.gate() != Progressing);
-    assert_eq!(world.gate(), Complete);
-}
+use crate::world::Edit::{New, Old};
+use crate::world::{Change, Reload, SETUP, SecretSource, Setup, World, objects};
 
 #[test]
 #[ignore = "needs seconds of CPU time: run make test-exhaustive"]
@@ -132,7 +44,7 @@ fn signaled_or_unchecked_secret_is_unconfirmed() {
         });
         world.change(Change::Secret);
         world.within(30, |it| it.gate() != Progressing);
-        assert_eq!(world.verdict(), Verdict::UnconfirmedLoad(3));
+        assert_eq!(world.verdict(), Verdict::Unconfirmed(3));
         world.change(Change::RestartPods);
         world.assert_settles(Complete, Old);
     }

@@ -1,0 +1,198 @@
+//! Connects a member to its [`Replay`](super::replay::Replay), and reports the results of its starts to the group.
+
+use std::time::Duration;
+
+use super::replay::{Facts, Finding};
+use crate::member::Member;
+use crate::member::peer_view::PeerView;
+use crate::member::state::{ContainerHistory, MemberState};
+use crate::member::timer::is_due;
+use crate::{
+    AttemptProgress, AttemptSpec, Cause, ConfigMapRevisionId, Event, Failure, Group, Load, Local,
+    MemberHealth, ReplayPhase, Request, StartResult,
+};
+
+impl Member {
+    /// Returns the attempt that the service must follow, or `None` until the member has chosen a revision.
+    pub fn granted_attempt(&self) -> Option<&AttemptSpec> {
+        Some(self.replay.granted(self.attempt_spec()?))
+    }
+
+    /// Advances the replay, and derives the facts that the other rules see from the service's report.
+    pub(in crate::member) fn follow_replay(&mut self, now: Duration) -> Option<Event> {
+        let attempt = self.attempt_spec()?;
+        let revision = attempt.config_maps.id();
+        let failed_start = self.reason_to_fall_back(revision, now);
+        let facts = Facts {
+            attempt: self.state.attempt().map(|it| &it.spec)?,
+            may_fall_back: self.may_fall_back_from(revision) && !self.reported.terminating,
+            failed_start,
+            progress: granted_progress(&self.reported, self.replay.granted(attempt)),
+            started_with: self.reported.started_with,
+            loaded: self.reported.loaded,
+        };
+        let finding = self.replay.advance(&facts, now);
+        if self.replay.phase() != ReplayPhase::Idle || self.history > ContainerHistory::New {
+            self.inherited_start = None;
+        }
+        self.hide_replay();
+        match finding? {
+            Finding::Started(used, failure) => {
+                self.unreported_start = Some((revision, StartResult::Failed(failure)));
+                Some(Event::Replay { revision, used })
+            }
+            Finding::Exhausted(tried) => {
+                self.failed_start = Some(revision);
+                (tried > 0).then_some(Event::NoStart(revision))
+            }
+        }
+    }
+
+    /// Replaces the results of older revisions with those of a program that is still starting with the attempted one.
+    fn hide_replay(&mut self) {
+        let (Some(attempt), Some(granted)) = (self.attempt_spec(), self.granted_attempt()) else {
+            return;
+        };
+        let (mut local, phase) = (self.reported.clone(), self.replay.phase());
+        let progress = granted_progress(&self.reported, granted).cloned();
+        local.progress = progress.map(|it| (attempt.number, it));
+        if matches!(phase, ReplayPhase::Reading | ReplayPhase::Replaying) {
+            local.progress = Some((attempt.number, AttemptProgress::Pending));
+            local.written = local.written.and(Some(attempt.config_maps.clone()));
+        }
+        if phase != ReplayPhase::Idle {
+            if local.health == MemberHealth::Healthy {
+                local.health = MemberHealth::Starting;
+            }
+            (local.applied, local.wants_restart) = (None, false);
+            (local.load, local.rejection) = (Load::Pending, None);
+            local.warnings.clear();
+        }
+        self.local = local;
+    }
+
+    /// Returns the failed start of this container's program, or else that of the previous container.
+    fn reason_to_fall_back(
+        &self,
+        revision: ConfigMapRevisionId,
+        now: Duration,
+    ) -> Option<(ConfigMapRevisionId, Failure)> {
+        let local = &self.reported;
+        if let Some(AttemptProgress::Error(cause, reason)) =
+            granted_progress(local, self.granted_attempt()?)
+        {
+            // Unless another Pod works, the cause of bad health is probably the outage of a dependency.
+            let stays_unhealthy = *cause == Cause::Health
+                && (local.started_with, &local.start_result) == (Some(revision), &None)
+                && self.replay.is_first_round()
+                && (self.peer_view().is_some_and(PeerView::has_available_pod)
+                    || is_due(self.verdict_at(), now));
+            if stays_unhealthy || local.failed_start == Some(revision) {
+                return Some((revision, self.own_failure(*cause, reason)));
+            }
+        }
+        let failed = self.inherited_start?;
+        let reason = match &local.exit_cause {
+            Some(cause) => format!("the container exited during the start; {cause}"),
+            None => "the container exited during the start".to_owned(),
+        };
+        let is_edit = failed != revision && self.latest() == Some(failed);
+        (!is_edit).then(|| (failed, self.own_failure(Cause::Exit, &reason)))
+    }
+
+    /// Returns whether a program that cannot start with this revision starts with the revision's predecessors.
+    pub(in crate::member) fn may_fall_back_from(&self, revision: ConfigMapRevisionId) -> bool {
+        let Some(group) = self.usable_group() else {
+            return false;
+        };
+        let is_start_test = self.is_witness()
+            && (self.attempt_spec())
+                .is_some_and(|it| it.needs_start && it.config_maps.id() == revision);
+        let has_been_stable =
+            revision == group.stable || (revision != group.target && self.has_copy_of(revision));
+        // Another image may ignore a reload that the previous Pods have applied, so its release must stall.
+        let is_release = self.stable_template().is_none()
+            && (self.peer_view_in(group))
+                .any_available(|it| it.template_hash != self.config.template_hash);
+        group.starts.last != Some(revision) && (has_been_stable || is_start_test) && !is_release
+    }
+
+    /// Returns the request for the predecessors of the attempted revision, if the replay waits for them.
+    pub(in crate::member) fn history_read(&self) -> Option<Request> {
+        if !self.replay.awaits_history() {
+            return None;
+        }
+        Some(Request::Predecessors {
+            revision: self.attempted()?,
+            started: self.group()?.starts.last,
+        })
+    }
+
+    /// Keeps a new result of the running program's start. `next` is about to replace the last report.
+    pub(in crate::member) fn track_start(&mut self, next: &Local) {
+        let start = |local: &Local| local.started_with.zip(local.start_result.clone());
+        if start(next) != start(&self.reported) && next.started_with == self.attempted() {
+            self.unreported_start = start(next).or(self.unreported_start.take());
+        }
+    }
+
+    /// Returns whether a result is ready for the state. A lasting start waits for the Pod's window, so that a canary
+    /// reports both in one write.
+    pub(in crate::member) fn is_start_due(&self, now: Duration) -> bool {
+        (self.unreported_start.as_ref()).is_some_and(|(_, result)| {
+            *result != StartResult::Lasted || self.has_passed_window(now)
+        })
+    }
+
+    /// Returns when a program that stays unhealthy after its return must restart.
+    ///
+    /// A reload hook can succeed although the program ignores the files, unless a program can start with them. The wait
+    /// is long if no other Pod works, because a dependency may be down.
+    pub(in crate::member) fn return_restarts_at(&self) -> Option<Duration> {
+        let MemberState::Returning { attempt, .. } = &self.state else {
+            return None;
+        };
+        if self.cause() != Some(Cause::Health)
+            || self.group()?.starts.last == Some(attempt.revision())
+        {
+            None
+        } else if self.has_repaired_peer() {
+            attempt
+                .since
+                .checked_add(self.config.settings.stability_window)
+        } else {
+            self.verdict_at()
+        }
+    }
+
+    /// Records the result of this member's last start.
+    pub(in crate::member) fn record_start(&self, group: &mut Group) {
+        match &self.unreported_start {
+            Some((revision, result)) if *revision == group.stable => {
+                group.starts.record_stable(*revision, result);
+            }
+            Some((revision, result)) if *revision == group.target => {
+                group.starts.record_edit(*revision, result);
+            }
+            _ => {}
+        }
+    }
+
+    /// Forgets a result that the state shows. A Pod of an earlier release removes it with each write, so the member
+    /// must not restore it.
+    pub(in crate::member) fn forget_reported_start(&mut self) {
+        let (Some(_), Some(group)) = (&self.unreported_start, self.group()) else {
+            return;
+        };
+        let mut next = group.clone();
+        self.record_start(&mut next);
+        if next.starts == group.starts {
+            self.unreported_start = None;
+        }
+    }
+}
+
+fn granted_progress<'a>(local: &'a Local, granted: &AttemptSpec) -> Option<&'a AttemptProgress> {
+    let (number, progress) = local.progress.as_ref()?;
+    (*number == granted.number).then_some(progress)
+}

@@ -1,0 +1,93 @@
+//! Decides whether the last start of the program has succeeded or failed.
+
+use std::time::Duration;
+
+use kubesup_rollout::{ConfigMapRevisionId, StartResult};
+
+/// The last start of the program in this container.
+#[derive(Debug, Default)]
+pub(crate) struct LastStart {
+    state: State,
+    /// Whether the previous process has exited before the end of its first stability window.
+    has_exited_early: bool,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Down,
+    Running {
+        revision: ConfigMapRevisionId,
+        healthy_since: Option<Duration>,
+        result: Option<StartResult>,
+    },
+    Failed(ConfigMapRevisionId),
+}
+
+impl LastStart {
+    pub(super) fn begin(&mut self, revision: ConfigMapRevisionId) {
+        self.state = State::Running {
+            revision,
+            healthy_since: None,
+            result: None,
+        };
+    }
+
+    /// Records that the program is healthy. Without a health check, only the end of the `window` shows a success.
+    pub(super) fn passed(&mut self, has_check: bool, window: Duration, now: Duration) {
+        let State::Running {
+            healthy_since,
+            result,
+            ..
+        } = &mut self.state
+        else {
+            return;
+        };
+        if healthy_since.get_or_insert(now).saturating_add(window) <= now {
+            (*result, self.has_exited_early) = (Some(StartResult::Lasted), false);
+        } else if has_check {
+            *result = Some(StartResult::Healthy);
+        }
+    }
+
+    /// Records an unexpected exit. A program that has passed a health check fails its start only at the second early exit.
+    pub(super) fn exited(&mut self) {
+        let State::Running {
+            revision, result, ..
+        } = std::mem::take(&mut self.state)
+        else {
+            return;
+        };
+        if result == Some(StartResult::Lasted) {
+            return;
+        }
+        let is_repeated = std::mem::replace(&mut self.has_exited_early, true);
+        if is_repeated || result.is_none() {
+            self.state = State::Failed(revision);
+        }
+    }
+
+    /// Returns the ConfigMaps with which the running program has started.
+    pub(crate) fn revision(&self) -> Option<ConfigMapRevisionId> {
+        match self.state {
+            State::Running { revision, .. } => Some(revision),
+            State::Down | State::Failed(_) => None,
+        }
+    }
+
+    /// Returns the result of the running program's start, once it is a success.
+    pub(crate) fn result(&self) -> Option<StartResult> {
+        match &self.state {
+            State::Running { result, .. } => result.clone(),
+            State::Down | State::Failed(_) => None,
+        }
+    }
+
+    /// Returns the ConfigMaps with which the start has failed.
+    pub(crate) fn failed(&self) -> Option<ConfigMapRevisionId> {
+        match self.state {
+            State::Failed(revision) => Some(revision),
+            State::Down | State::Running { .. } => None,
+        }
+    }
+}

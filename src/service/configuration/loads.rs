@@ -1,0 +1,25 @@
+//! Tracks what the program has confirmed of its ConfigMaps and Secrets.
+
+use kubesup_rollout::{ConfigMapRevisionId, SecretsId};
+
+/// The confirmed loads of this container.
+#[derive(Debug, Default)]
+pub(super) struct Loads {
+    /// The last ConfigMaps that the program started with, or of which it confirmed the reload of all files.
+    pub(super) applied: Option<ConfigMapRevisionId>,
+    /// The last Secrets that [were tested](Loads::has_tested_secrets).
+    pub(super) secrets: Option<SecretsId>,
+    /// Whether kubesup has requested the reload of a Secret since the program started.
+    pub(super) has_reloaded_secrets: bool,
+    /// Whether a Secret has changed the files on disk since they last passed the check.
+    pub(super) has_unchecked_secrets: bool,
+}
+
+impl Loads {
+    /// Returns whether the program has started with its Secrets, or they have passed a check and a confirmed reload.
+    ///
+    /// A Secret needs the check too, because a new Pod has no older Secret to fall back to.
+    pub(super) fn has_tested_secrets(&self, is_confirmed: bool) -> bool {
+        !self.has_reloaded_secrets || (is_confirmed && !self.has_unchecked_secrets)
+    }
+}

@@ -1,0 +1,73 @@
+//! Tests that new Pods start after an edit that only a running program accepts.
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
+
+use super::assert_outcome;
+use super::group::Group;
+use crate::support::block_on;
+
+/// Returns one member that has reloaded each edit. A program exits if it starts with a greeting that begins with `bound`.
+fn reloaded(edits: &[&str]) -> Group {
+    let mut group = Group::empty();
+    group.extend_hook(
+        "run",
+        "case $(cat {{pkg.svc_config_path}}/greeting) in bound*) echo cannot bind the address >&2; exit 1 ;; esac",
+    );
+    let mut group = group.with_members(1);
+    for edit in edits {
+        group.edit(edit);
+        assert_outcome(&group.wait("3m"), 0, "successfully rolled out");
+    }
+    group
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn new_pod_reloads_each_later_edit_before_it_is_ready() {
+    let mut group = reloaded(&["new", "bound-1", "bound-2"]);
+    group.set_patterns("hold", &["reconfigure bound-2 demo-1"]);
+    group.add(1);
+    group.expect_journal(1, &["new", "bound-1"]);
+    let (code, _) = group.kubesup(1).get("/readyz");
+    assert_eq!(code, 503);
+    group.release();
+    group.expect_journal(1, &["new", "bound-1", "bound-2"]);
+    group.kubesup(1).wait_ready();
+
+    assert_outcome(&group.wait("3m"), 1, "New Pods cannot start with revision");
+    assert_eq!(group.annotated_phase(), "Failed");
+    group.expect_cause("cannot bind the address");
+    group.until("the group records an Event", Group::events, |events| {
+        events.iter().any(|it| it.starts_with("demo-1 RolloutCannotStart"))
+    });
+
+    // Only a start can show whether an edit is the fix.
+    group.edit("bound-3");
+    assert_outcome(&group.wait("3m"), 1, &format!("New Pods cannot start with revision {}", group.latest));
+    assert_eq!(group.running(), ["bound-3"; 2]);
+    group.edit("fixed");
+    assert_outcome(&group.wait("3m"), 0, "successfully rolled out");
+    assert_eq!(group.annotated_phase(), "Complete");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn history_has_time_and_cause_of_each_revision() {
+    let mut group = reloaded(&[]);
+    let first = group.latest.clone();
+    group.edit("new");
+    let cause = json!({"metadata": {"annotations": {"kubernetes.io/change-cause": "a new greeting"}}});
+    let api = group.namespace.api::<ConfigMap>();
+    block_on(api.patch("demo-config", &PatchParams::default(), &Patch::Merge(cause))).expect("patched");
+    group.settle("Complete", "new");
+
+    let data = group.object().binary_data.expect("data");
+    let entries: Vec<Value> = serde_json::from_slice(&data["history"].0).expect("JSON");
+    let field = |name| entries.iter().map(|it| it[name].as_str().expect("text")).collect::<Vec<_>>();
+    assert_eq!(field("revision"), [&group.latest, &first]);
+    assert_eq!(field("cause")[0], "a new greeting");
+    assert!(field("time")[0] > field("time")[1], "{entries:?}");
+    assert!(data.contains_key(&format!("history-{first}")));
+}

@@ -1,0 +1,194 @@
+//! Runs edits that a running program accepts, although no new program can start with them.
+
+use kubesup_rollout::RolloutPhase::{Complete, Failed};
+use kubesup_rollout::Verdict;
+
+use crate::secs;
+use crate::world::Edit::{self, New, Newer, Old, ReloadOnly, Typo, Unhealthy, WrongPort};
+use crate::world::{CHART, Change, ProbeTarget, Reload, SETUP, Setup, World};
+
+const LARGE: Setup = Setup {
+    replicas: 8,
+    size_limit: Some(6),
+    window: secs(10),
+    timeout: secs(60),
+    ..SETUP
+};
+
+const SINGLE: Setup = Setup {
+    replicas: 1,
+    ..SETUP
+};
+
+/// Returns a group in which each edit has become stable through a reload.
+fn reloaded(setup: Setup, edits: &[Edit]) -> World {
+    let mut world = World::new(setup);
+    for edit in edits {
+        world.change(Change::Edit(*edit));
+        world.within(120, |it| Edit::of(it.group().stable) == *edit);
+        world.run(5);
+    }
+    assert_eq!(world.log.restarts, [0; 0]);
+    world
+}
+
+/// Makes a change that stops a program, and waits until every Pod is available again.
+#[track_caller]
+fn recovers_from(world: &mut World, change: Change, seconds: u64) {
+    let is_whole =
+        |it: &World| it.working().filter(|pod| pod.is_available()).count() == it.setup.replicas;
+    world.change(change);
+    world.within(5, |it| !is_whole(it));
+    world.within(seconds, is_whole);
+}
+
+#[track_caller]
+fn assert_reported(world: &mut World, edit: Edit) {
+    world.within(
+        15,
+        |it| matches!(it.verdict(), Verdict::CannotStart(id, _) if Edit::of(id) == edit),
+    );
+    world.settle();
+    assert_eq!(world.gate(), Failed);
+    assert!(world.log.reasons().contains(&"RolloutCannotStart"));
+}
+
+fn check_replacement(setup: Setup) {
+    let mut world = reloaded(setup, &[New, ReloadOnly]);
+    recovers_from(&mut world, Change::Delete(0), 30);
+    // A probe of the program also passes with the older revision.
+    let exposure = if setup.probe_target == ProbeTarget::Kubesup {
+        0
+    } else {
+        5
+    };
+    world.within(exposure, |it| it.all_run(ReloadOnly));
+    assert_reported(&mut world, ReloadOnly);
+    world.change(Change::Edit(Newer));
+    world.assert_settles(Complete, Newer);
+    assert_eq!(
+        world.log.restarts.len(),
+        1,
+        "only the canary tests the start"
+    );
+}
+
+#[test]
+fn new_pod_starts_after_edit_that_only_reloads() {
+    check_replacement(SETUP);
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn every_kind_of_group_replaces_pod_and_reports_edit() {
+    let exits = Setup {
+        exits_with_program: true,
+        ..CHART
+    };
+    let leads = Setup {
+        has_leader: true,
+        ..SINGLE
+    };
+    for setup in [
+        SINGLE,
+        LARGE,
+        CHART,
+        exits,
+        leads,
+        Setup {
+            has_check: false,
+            ..SETUP
+        },
+    ] {
+        check_replacement(setup);
+    }
+}
+
+#[test]
+fn confirmed_reload_succeeds_without_check() {
+    let setup = Setup {
+        has_check: false,
+        ..SETUP
+    };
+    reloaded(setup, &[New]).assert_settles(Complete, New);
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn new_pod_loads_what_its_peers_have_loaded() {
+    for reload in [Reload::Blind, Reload::Signal] {
+        for base in [SETUP, LARGE] {
+            // No program can start with the edit that the peers use, and they have ignored the stable revision.
+            let mut world = reloaded(Setup { reload, ..base }, &[ReloadOnly, Typo]);
+            recovers_from(&mut world, Change::Delete(0), 30);
+            assert!(world.all_run(ReloadOnly));
+            assert_reported(&mut world, Typo);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn program_restarts_in_place_and_in_new_container() {
+    for change in [Change::Exit(0), Change::Crash(0)] {
+        for setup in [SETUP, SINGLE, LARGE] {
+            let mut world = reloaded(setup, &[ReloadOnly]);
+            recovers_from(&mut world, change, 30);
+            assert_reported(&mut world, ReloadOnly);
+            world.change(Change::Edit(Old));
+            world.assert_settles(Complete, Old);
+        }
+    }
+}
+
+#[test]
+fn new_pod_starts_although_later_edit_has_failed() {
+    let mut world = reloaded(SINGLE, &[ReloadOnly]);
+    world.change(Change::Edit(Typo));
+    world.within(30, |it| it.verdict() == Verdict::Failed);
+    recovers_from(&mut world, Change::Delete(0), 30);
+    assert!(world.all_run(ReloadOnly));
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn new_pod_that_is_never_healthy_starts_with_older_revision() {
+    for setup in [SETUP, SINGLE] {
+        let mut world = reloaded(setup, &[WrongPort]);
+        recovers_from(&mut world, Change::Delete(0), 330);
+        assert_reported(&mut world, WrongPort);
+    }
+}
+
+#[test]
+fn new_pod_that_is_never_healthy_restarts_for_fix() {
+    for (edit, seconds) in [(Old, 20), (New, 60)] {
+        let mut world = reloaded(SETUP, &[WrongPort]);
+        world.change(Change::Delete(0));
+        world.run(30);
+        assert_eq!(world.working().count(), 2);
+        world.change(Change::Edit(edit));
+        world.within(seconds, |it| it.working().count() == 3);
+    }
+}
+
+#[test]
+#[ignore = "needs seconds of CPU time: run make test-exhaustive"]
+fn rollback_repairs_program_that_ignores_stable_revision() {
+    for reload in [Reload::Blind, Reload::Signal] {
+        for base in [SETUP, SINGLE] {
+            let mut world = reloaded(Setup { reload, ..base }, &[New, Typo]);
+            world.change(Change::Edit(Unhealthy));
+            world.assert_settles(Failed, New);
+        }
+    }
+}
+
+#[test]
+fn outage_during_start_is_not_blamed_on_revision() {
+    let mut world = reloaded(SETUP, &[New]);
+    world.change(Change::Outage(45));
+    world.change(Change::Delete(0));
+    world.assert_settles(Complete, New);
+    assert!(!world.log.reasons().contains(&"RolloutCannotStart"));
+}
