@@ -6,8 +6,8 @@
 //! | `history` | A JSON array with an [`Entry`] for each revision, from the stable revision to the oldest. |
 //! | `history-REVISION` | The stored copy of an older revision, compressed in the zlib format. |
 //!
-//! The history has no gaps: each revision has replaced the next one in the array. The duration of every function here
-//! depends on the size of the data.
+//! The history has no gaps: each revision has replaced the next one in the array, in the running programs. The duration
+//! of every function here depends on the size of the data.
 
 #[cfg(test)]
 mod tests;
@@ -33,7 +33,7 @@ const USUAL_REVISIONS: usize = 10;
 const USUAL_BYTES: usize = 256 * 1024;
 
 /// The maximum number of older revisions. A new program may have to try each of them.
-const MAX_REVISIONS: usize = 100;
+pub(crate) const MAX_REVISIONS: usize = 100;
 
 /// The maximum total size of the older revisions after decompression. A member that falls back has them in memory.
 const MAX_DECODED_BYTES: usize = 8 * MAX_STORED_BYTES;
@@ -50,14 +50,28 @@ pub struct Origin {
     pub cause: Option<String>,
 }
 
-/// One stable revision.
+/// One revision that the running programs have loaded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Entry {
     /// The revision.
     pub revision: ConfigMapRevisionId,
     /// Another Pod wrote this text, so escape it before you print it.
     #[serde(flatten)]
     pub origin: Origin,
+    /// Whether another edit has replaced it before it became stable. A program that ignores that edit still uses it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_superseded: bool,
+}
+
+impl Entry {
+    fn new(revision: ConfigMapRevisionId, is_superseded: bool) -> Entry {
+        Entry {
+            revision,
+            origin: Origin::default(),
+            is_superseded,
+        }
+    }
 }
 
 /// A new stable revision, or the stored copy that the stable revision has lacked.
@@ -67,6 +81,8 @@ pub(crate) struct Addition {
     pub copy: Option<ConfigMapRevision>,
     /// The stable revision before the write, unless it has other ConfigMaps.
     pub previous: Option<ConfigMapRevisionId>,
+    /// The edits that the writer's program has loaded between the two, with the oldest first.
+    pub superseded: Vec<ConfigMapRevision>,
 }
 
 fn older_key(revision: ConfigMapRevisionId) -> String {
@@ -125,13 +141,17 @@ pub(crate) fn add(
     let mut all = entries(data);
     // A Pod of an earlier release has replaced the stable revision without adding an entry.
     if all.first().map(|it| it.revision) != addition.previous {
-        let origin = Origin::default();
-        all = Vec::from_iter((addition.previous).map(|revision| Entry { revision, origin }));
+        all = Vec::from_iter(addition.previous.map(|it| Entry::new(it, false)));
     }
     if addition.previous != Some(addition.revision) {
         origin.cause = (origin.cause).map(|it| it.chars().take(MAX_CAUSE_CHARS).collect());
-        let revision = addition.revision;
-        all.insert(0, Entry { revision, origin });
+        let newest = Entry {
+            origin,
+            ..Entry::new(addition.revision, false)
+        };
+        let superseded = addition.superseded.iter().rev();
+        let superseded = superseded.map(|it| Entry::new(it.id(), true));
+        all = [newest].into_iter().chain(superseded).chain(all).collect();
     }
 
     let mut next = StoredData::new();
@@ -143,7 +163,8 @@ pub(crate) fn add(
     for (age, entry) in all.into_iter().take(MAX_REVISIONS + 1).enumerate() {
         let mut compressed = None;
         if age > 0 && !next.contains_key(&older_key(entry.revision)) {
-            let Some(copy) = copy(data, entry.revision) else {
+            let superseded = (addition.superseded.iter()).find(|it| it.id() == entry.revision);
+            let Some(copy) = superseded.cloned().or_else(|| copy(data, entry.revision)) else {
                 break;
             };
             let compress =

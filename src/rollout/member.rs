@@ -444,7 +444,8 @@ impl Member {
                 if let Ok(Response::Predecessors(revision, older)) = &response
                     && self.attempted() == Some(*revision)
                 {
-                    self.replay.receive(older.clone());
+                    let is_trusted = self.history < ContainerHistory::StayedReady;
+                    self.replay.receive(older, is_trusted);
                 }
                 return self.client.receive(self.config.id, response, now);
             }

@@ -46,6 +46,7 @@ impl Patch {
                 revision: group.stable,
                 copy,
                 previous,
+                superseded: Vec::new(),
             })
         });
         Patch {
@@ -54,6 +55,14 @@ impl Patch {
             state: Box::new(next),
             addition,
             data: BTreeMap::new(),
+        }
+    }
+
+    /// Also stores the edits that precede a new stable revision in `loaded`, which has the oldest first.
+    pub(crate) fn store_superseded(&mut self, loaded: &[ConfigMapRevision]) {
+        if let Some(addition) = self.addition.as_mut().filter(|it| it.previous.is_some()) {
+            let earlier = loaded.iter().take_while(|it| it.id() != addition.revision);
+            addition.superseded = earlier.cloned().collect();
         }
     }
 

@@ -40,12 +40,18 @@ fn new_pod_reloads_each_later_edit_before_it_is_ready() {
     assert_eq!(group.annotated_phase(), "Failed");
     group.expect_cause("cannot bind the address");
     group.until("the group records an Event", Group::events, |events| {
-        events.iter().any(|it| it.starts_with("demo-1 RolloutCannotStart"))
+        events
+            .iter()
+            .any(|it| it.starts_with("demo-1 RolloutCannotStart"))
     });
 
     // Only a start can show whether an edit is the fix.
     group.edit("bound-3");
-    assert_outcome(&group.wait("3m"), 1, &format!("New Pods cannot start with revision {}", group.latest));
+    assert_outcome(
+        &group.wait("3m"),
+        1,
+        &format!("New Pods cannot start with revision {}", group.latest),
+    );
     assert_eq!(group.running(), ["bound-3"; 2]);
     group.edit("fixed");
     assert_outcome(&group.wait("3m"), 0, "successfully rolled out");
@@ -58,14 +64,21 @@ fn history_has_time_and_cause_of_each_revision() {
     let mut group = reloaded(&[]);
     let first = group.latest.clone();
     group.edit("new");
-    let cause = json!({"metadata": {"annotations": {"kubernetes.io/change-cause": "a new greeting"}}});
+    let cause =
+        json!({"metadata": {"annotations": {"kubernetes.io/change-cause": "a new greeting"}}});
     let api = group.namespace.api::<ConfigMap>();
-    block_on(api.patch("demo-config", &PatchParams::default(), &Patch::Merge(cause))).expect("patched");
+    block_on(api.patch("demo-config", &PatchParams::default(), &Patch::Merge(cause)))
+        .expect("patched");
     group.settle("Complete", "new");
 
     let data = group.object().binary_data.expect("data");
     let entries: Vec<Value> = serde_json::from_slice(&data["history"].0).expect("JSON");
-    let field = |name| entries.iter().map(|it| it[name].as_str().expect("text")).collect::<Vec<_>>();
+    let field = |name| {
+        entries
+            .iter()
+            .map(|it| it[name].as_str().expect("text"))
+            .collect::<Vec<_>>()
+    };
     assert_eq!(field("revision"), [&group.latest, &first]);
     assert_eq!(field("cause")[0], "a new greeting");
     assert!(field("time")[0] > field("time")[1], "{entries:?}");

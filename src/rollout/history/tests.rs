@@ -20,6 +20,7 @@ fn store(revisions: &[ConfigMapRevision], started: impl Fn(usize) -> usize) -> S
             revision: revision.id(),
             copy: (revision.size() <= MAX_STORED_BYTES).then(|| revision.clone()),
             previous: index.checked_sub(1).map(|it| revisions[it].id()),
+            superseded: Vec::new(),
         };
         let origin = Origin {
             time: Some("2027-01-06T08:00:00Z".into()),
@@ -134,6 +135,7 @@ fn copy_from_earlier_release_becomes_first_entry() {
         revision: all[3].id(),
         copy: Some(all[3].clone()),
         previous: Some(all[2].id()),
+        superseded: Vec::new(),
     };
     let data = add(&data, &addition, Origin::default(), None);
     assert_eq!(predecessors(&data, all[3].id(), None), all[2..3]);
@@ -146,4 +148,20 @@ fn revert_keeps_both_entries_with_their_causes() {
     let entries = entries(&store(&all, |_| 0)).into_iter();
     let causes: Vec<_> = entries.map(|it| it.origin.cause.unwrap()).collect();
     assert_eq!(causes, ["edit 2", "edit 1", "edit 0"]);
+}
+
+#[test]
+fn superseded_edits_lie_between_stable_revisions() {
+    let all = series(4, 100);
+    let addition = Addition {
+        revision: all[3].id(),
+        copy: Some(all[3].clone()),
+        previous: Some(all[0].id()),
+        superseded: all[1..3].to_vec(),
+    };
+    let data = add(&store(&all[..1], |_| 0), &addition, Origin::default(), None);
+    let older = predecessors(&data, all[3].id(), Some(all[0].id()));
+    assert_eq!(older, [2, 1, 0].map(|it| all[it].clone()));
+    let flags: Vec<_> = entries(&data).iter().map(|it| it.is_superseded).collect();
+    assert_eq!(flags, [false, true, true, false]);
 }

@@ -6,6 +6,9 @@ use super::{Attempt, ContainerHistory, Member};
 use crate::advance::Pods;
 use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Scope};
 
+/// The maximum number of edits that a member keeps while none becomes stable. At the limit, it forgets the oldest.
+const MAX_EDITS: usize = 10;
+
 /// The revisions that have worked on this member.
 #[derive(Debug)]
 pub struct Copies {
@@ -13,6 +16,8 @@ pub struct Copies {
     /// The member first worked after it had reloaded this revision, which may have repaired its own copy. The running
     /// program returns to it instead, but a new program may be unable to start with it.
     reloaded: Option<ConfigMapRevision>,
+    /// The edits with which the program has worked since it had the stable revision, with the oldest first.
+    edits: Vec<ConfigMapRevision>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,12 +36,17 @@ impl Copies {
         Copies {
             own: cached.map_or(OwnCopy::Missing { trusted: None }, OwnCopy::Provisional),
             reloaded: None,
+            edits: Vec::new(),
         }
     }
 
     /// Returns whether the revision is the last that this container has observed as stable.
     pub fn is_stable(&self, revision: ConfigMapRevisionId) -> bool {
         matches!(&self.own, OwnCopy::Stable(own) if own.id() == revision)
+    }
+
+    pub fn edits(&self) -> &[ConfigMapRevision] {
+        &self.edits
     }
 
     pub fn reloaded(&self) -> Option<&ConfigMapRevision> {
@@ -87,6 +97,17 @@ impl Member {
             })
     }
 
+    /// Keeps the attempted edit for the [history](crate::history) once it has worked, and forgets a failed edit.
+    fn track_edits(&mut self, attempted: &ConfigMapRevision) {
+        let mut edits = std::mem::take(&mut self.copies.edits);
+        if !self.is_alone() && self.state.attempt().is_some_and(Attempt::has_worked) {
+            edits.retain(|it| it.id() != attempted.id());
+            edits.push(attempted.clone());
+        }
+        edits.retain(|it| !self.has_failed(it.id()));
+        self.copies.edits = edits.split_off(edits.len().saturating_sub(MAX_EDITS));
+    }
+
     /// Keeps the attempted revision if it is stable, or is the first that works.
     pub(super) fn track_copies(&mut self, now: Duration) {
         let Some(attempted) = self.attempt_spec().map(|it| it.config_maps.clone()) else {
@@ -99,12 +120,14 @@ impl Member {
         };
         if is_stable {
             self.copies.reloaded = None;
+            self.copies.edits.clear();
             self.copies.own = match self.history {
                 ContainerHistory::New => OwnCopy::Provisional(attempted),
                 _ => OwnCopy::Stable(attempted),
             };
             return;
         }
+        self.track_edits(&attempted);
 
         // The program may have ignored the reloaded copy. Any error suggests that, except bad health after it worked.
         let is_doubtful = match self.symptom(now) {

@@ -37,8 +37,9 @@ impl Member {
         if let Some(write) = &mut write {
             write.events.extend(self.new_start_failure(&write.next));
         }
-        let request = (self.client).schedule(self.config.id, reads, write, urgency, now);
-        if let Some(Request::Write(_)) = request {
+        let mut request = (self.client).schedule(self.config.id, reads, write, urgency, now);
+        if let Some(Request::Write(patch)) = &mut request {
+            patch.store_superseded(self.copies.edits());
             self.forget_planned_write();
         }
         request.or_else(|| self.schedule_large(now))

@@ -128,6 +128,30 @@ fn new_pod_loads_what_its_peers_have_loaded() {
 }
 
 #[test]
+fn new_pod_loads_edit_that_never_became_stable() {
+    for base in [SINGLE, LARGE] {
+        let reload = Reload::Blind;
+        let mut world = World::new(Setup { reload, ..base });
+        world.change(Change::Edit(New));
+        world.within(90, |it| it.all_run(New));
+        world.run(3);
+        assert_eq!(Edit::of(world.group().stable), Old);
+        world.change(Change::Edit(Typo));
+        world.within(120, |it| Edit::of(it.group().stable) == Typo);
+        recovers_from(&mut world, Change::Delete(0), 30);
+        assert!(world.all_run(New));
+    }
+}
+
+#[test]
+fn new_pod_reloads_fix_although_started_revision_is_never_healthy() {
+    let mut world = reloaded(SETUP, &[ReloadOnly]);
+    world.change(Change::Obsolete(Old));
+    recovers_from(&mut world, Change::Delete(0), 60);
+    assert_reported(&mut world, ReloadOnly);
+}
+
+#[test]
 #[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn program_restarts_in_place_and_in_new_container() {
     for change in [Change::Exit(0), Change::Crash(0)] {

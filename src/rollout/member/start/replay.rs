@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use kubesup_settings::backoff::exponential;
 
+use crate::history::MAX_REVISIONS;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Failure,
     ReplayPhase,
@@ -45,6 +46,7 @@ pub struct Facts<'a> {
     pub progress: Option<&'a AttemptProgress>,
     pub started_with: Option<ConfigMapRevisionId>,
     pub loaded: Option<ConfigMapRevisionId>,
+    pub stability_window: Duration,
 }
 
 /// A result that the member reports.
@@ -68,6 +70,8 @@ pub struct Replay {
     tried: Option<ConfigMapRevisionId>,
     failed_rounds: u32,
     not_before: Duration,
+    /// The revisions that this container's programs have loaded, with the oldest first.
+    known: Vec<ConfigMapRevisionId>,
 }
 
 #[derive(Debug, Default)]
@@ -104,7 +108,8 @@ struct Path {
 enum Move {
     Stay,
     StartWith(usize),
-    Reload,
+    /// Reloads the next revision after this time.
+    Reload(Duration),
     GiveUp,
 }
 
@@ -120,20 +125,27 @@ impl Path {
         next.map_or(Move::GiveUp, |(index, _)| Move::StartWith(index))
     }
 
-    fn next_move(&self, facts: &Facts<'_>) -> Move {
+    /// `patience` is how long a program that is not healthy yet keeps a revision.
+    fn next_move(&self, facts: &Facts<'_>, patience: Duration) -> Move {
         let is_base = self.position == self.base;
         let is_loaded =
             facts.loaded == self.revisions.get(self.position).map(ConfigMapRevision::id);
         let cause = match facts.progress {
+            // A later revision can be the one that makes the program healthy.
+            Some(AttemptProgress::Pending) if is_loaded && self.position > 0 => {
+                return Move::Reload(patience);
+            }
             None | Some(AttemptProgress::Pending) => return Move::Stay,
-            Some(AttemptProgress::Healthy | AttemptProgress::Verified) => return Move::Reload,
+            Some(AttemptProgress::Healthy | AttemptProgress::Verified) => {
+                return Move::Reload(STEP_TIME);
+            }
             Some(AttemptProgress::Error(cause, _)) => *cause,
         };
         match (cause, self.older_than(self.base, cause)) {
             (Cause::Exit, next) => next,
-            (Cause::Rejected, next) | (Cause::Health, next @ Move::StartWith(_)) if is_base => next,
-            // A later revision can be the one that makes the program healthy.
-            (Cause::Health, _) if is_loaded => Move::Reload,
+            (Cause::Rejected, next) if is_base => next,
+            (Cause::Health, next @ Move::StartWith(_)) if !self.was_healthy => next,
+            (Cause::Health, _) if is_loaded => Move::Reload(STEP_TIME),
             // No revision may be skipped.
             (Cause::Rejected, _) => Move::GiveUp,
             (Cause::Reload, _) if self.was_healthy => Move::GiveUp,
@@ -167,9 +179,11 @@ impl Replay {
         matches!(self.state, State::Reading { older: None, .. })
     }
 
-    pub fn receive(&mut self, predecessors: Vec<ConfigMapRevision>) {
+    /// Accepts the response. Unless it `is_trusted`, a forged revision is left out, because it is not known here.
+    pub fn receive(&mut self, predecessors: &[ConfigMapRevision], is_trusted: bool) {
         if let State::Reading { older, .. } = &mut self.state {
-            *older = Some(predecessors);
+            let is_usable = |it: &&ConfigMapRevision| is_trusted || self.known.contains(&it.id());
+            *older = Some(predecessors.iter().filter(is_usable).cloned().collect());
         }
     }
 
@@ -189,6 +203,12 @@ impl Replay {
 
     /// Makes the next transition, if one is due.
     pub fn advance(&mut self, facts: &Facts<'_>, now: Duration) -> Option<Finding> {
+        if let Some(loaded) = facts.loaded.filter(|it| self.known.last() != Some(it)) {
+            self.known.retain(|it| *it != loaded);
+            self.known.push(loaded);
+            self.known
+                .drain(..self.known.len().saturating_sub(MAX_REVISIONS + 1));
+        }
         match std::mem::take(&mut self.state) {
             State::Idle => {
                 self.watch(facts, now);
@@ -254,30 +274,47 @@ impl Replay {
     }
 
     fn follow(&mut self, mut path: Path, facts: &Facts<'_>, now: Duration) -> Option<Finding> {
-        match path.next_move(facts) {
+        // A reload can kill a program that is slow to start, so each round waits longer.
+        let patience = exponential(facts.stability_window, self.failed_rounds, Duration::MAX);
+        match path.next_move(facts, patience) {
             Move::GiveUp => return Some(self.give_up(path.base, facts, now)),
             Move::StartWith(base) => self.start_with(base, path, facts),
-            Move::Reload if *path.next_at.get_or_insert(now + STEP_TIME) <= now => {
-                let is_healthy = !matches!(facts.progress, Some(AttemptProgress::Error(..)));
-                let is_first_success = is_healthy && !path.was_healthy;
-                let finding = (self.tried.filter(|_| is_first_success))
-                    .map(|base| Finding::Started(base, path.failure.clone()));
-                if let Some(position) = path.position.checked_sub(1) {
-                    (path.position, path.next_at) = (position, None);
-                    path.was_healthy |= is_healthy;
-                    self.grant(path, facts);
-                } else {
-                    self.is_outdated = false;
+            Move::Reload(delay) => {
+                let due = now.saturating_add(delay);
+                if *path
+                    .next_at
+                    .insert(path.next_at.map_or(due, |it| it.min(due)))
+                    <= now
+                {
+                    return self.reload(path, facts);
                 }
-                return finding;
+                self.state = State::Replaying(path);
             }
-            Move::Reload => self.state = State::Replaying(path),
             Move::Stay => {
                 path.next_at = None;
                 self.state = State::Replaying(path);
             }
         }
         None
+    }
+
+    /// Grants the next later revision, or ends the replay.
+    fn reload(&mut self, mut path: Path, facts: &Facts<'_>) -> Option<Finding> {
+        let is_healthy = matches!(
+            facts.progress,
+            Some(AttemptProgress::Healthy | AttemptProgress::Verified)
+        );
+        let mut finding = None;
+        if is_healthy && !std::mem::replace(&mut path.was_healthy, true) {
+            finding = (self.tried).map(|base| Finding::Started(base, path.failure.clone()));
+        }
+        if let Some(position) = path.position.checked_sub(1) {
+            (path.position, path.next_at) = (position, None);
+            self.grant(path, facts);
+        } else {
+            self.is_outdated = false;
+        }
+        finding
     }
 
     fn start_with(&mut self, base: usize, mut path: Path, facts: &Facts<'_>) {

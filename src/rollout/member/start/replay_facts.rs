@@ -30,6 +30,7 @@ impl Member {
             progress: granted_progress(&self.reported, self.replay.granted(attempt)),
             started_with: self.reported.started_with,
             loaded: self.reported.loaded,
+            stability_window: self.config.settings.stability_window,
         };
         let finding = self.replay.advance(&facts, now);
         if self.replay.phase() != ReplayPhase::Idle || self.history > ContainerHistory::New {
