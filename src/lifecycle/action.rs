@@ -264,7 +264,7 @@ impl FileKind {
     }
 }
 
-fn is_data(path: &str) -> bool {
+pub(crate) fn is_data(path: &str) -> bool {
     kind_of(path).is_data()
 }
 

@@ -279,6 +279,7 @@ impl Lifecycle {
             Event::PolicyChanged(_)
                 | Event::WriteBegun(_)
                 | Event::WriteEnded { .. }
+                | Event::Restored(_)
                 | Event::Verification(_)
                 | Event::Election(_)
                 | Event::CheckHealth
@@ -297,8 +298,9 @@ impl Lifecycle {
                 is_torn,
                 is_stray_promotion,
             } => self.on_write_ended(is_torn, is_stray_promotion, now),
+            Event::Restored(paths) => self.on_restored(paths),
             Event::Verification(verification) => {
-                self.on_verification(verification, now, &mut commands)
+                self.on_verification(verification, now, &mut commands);
             }
             Event::Election(progress) => self.election = progress,
             Event::CheckHealth => self.check_health(now),

@@ -35,6 +35,8 @@ pub enum Event {
         /// Whether leader files reached the disk without a delivery, because the write is torn or leadership ended.
         is_stray_promotion: bool,
     },
+    /// A write has restored these files, which another process had changed. The next delivery reloads them.
+    Restored(Vec<String>),
     /// The program must load the files on disk.
     Delivered {
         /// The files, and how to apply them.

@@ -5,6 +5,7 @@
 //! so a full disk leaves the old set intact. `fsync` is unnecessary, because kubesup renders and compares the files at
 //! every startup. Writes never follow a symlink inside the service directory.
 
+mod aside;
 mod atomic;
 mod attributes;
 mod check_dir;
@@ -256,6 +257,18 @@ impl ServiceFiles {
         })
     }
 
+    /// Returns the paths of the rendered files and the service files that differ on disk. Changes nothing, and omits a
+    /// file whose comparison fails.
+    pub fn changed(&self, rendered: &Files, uploaded: &service_files::Contents<'_>) -> Vec<String> {
+        let differs = |(path, text): &(&String, &String)| {
+            let found = self.tree.read(path, text.len());
+            found.is_ok_and(|it| it.as_deref() != Some(text.as_bytes()))
+        };
+        let changed = rendered.iter().filter(differs);
+        let changed = changed.map(|(path, _)| path.clone());
+        changed.chain(self.changed_uploads(uploaded)).collect()
+    }
+
     /// Returns the number of writes that reached the rename phase. If a failed write leaves the count unchanged, no
     /// file was replaced.
     pub fn replacements(&self) -> u64 {
@@ -388,6 +401,7 @@ impl ServiceFiles {
     }
 
     /// Removes managed files whose path must become a directory, and managed directories whose path must become a file.
+    /// Moves aside a directory that another process has put in place of a managed file.
     fn remove_conflicts(
         &self,
         made: &Ledger,
@@ -406,6 +420,11 @@ impl ServiceFiles {
         for directory in made.directories().rev() {
             if written.contains(directory) || becomes_file(directory) {
                 self.tree.remove_empty_directory(directory)?;
+            }
+        }
+        for path in written {
+            if made.assigned(path).is_some() && self.tree.has_directory(path) {
+                self.tree.move_aside(path)?;
             }
         }
         Ok(())

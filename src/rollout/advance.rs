@@ -208,7 +208,8 @@ impl LastWindow {
         };
         let has_spread = group.rows.iter().all(|(id, row)| {
             let is_applying = !row.is_fallback && seen.pods.uses_slot(*id, row);
-            !is_applying && (row.revision == target || !seen.pods.is_available(*id))
+            let has_tried = row.revision == target || row.lacks(target);
+            !is_applying && (has_tried || !seen.pods.is_available(*id))
         });
         let open = |since| LastWindow::Open { target, since };
         *self = match *self {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `symptom` | Whether an error of the program counts against its revision. |
 //! | `fail` | Which errors the program has, and which revisions have failed. |
+//! | `fault` | When the member sets an edit aside, because its own Pod has an error. |
 //! | `start` | Which revision a new program starts with. |
 //! | `choose` | Which revision the service uses after that. |
 //! | `copies` | Which revision replaces a failed revision. |
@@ -22,6 +23,7 @@
 mod choose;
 mod copies;
 mod fail;
+mod fault;
 mod large;
 mod observe;
 mod peer_view;
@@ -42,6 +44,7 @@ use std::time::Duration;
 
 use self::choose::Decision;
 use self::copies::Copies;
+use self::fault::Fault;
 use self::large::Large;
 use self::peer_view::PeerView;
 use self::reconnection::Reconnection;
@@ -115,6 +118,7 @@ pub struct Member {
     /// A failure on this member that no state object shows.
     failed: Option<(ConfigMapRevisionId, Failure)>,
     retries: Retries,
+    fault: Option<Fault>,
     /// A revision that this member could not apply, because its restart would have left too few members available.
     needs_restart: Option<ConfigMapRevisionId>,
     /// Whether a promotion has failed with the current revision and Secrets, and no member has been promoted since.
@@ -180,6 +184,7 @@ impl Member {
             interrupted,
             failed: None,
             retries: Retries::after(handover),
+            fault: None,
             needs_restart: None,
             has_failed_promotion: false,
             since: Since::default(),
@@ -205,6 +210,7 @@ impl Member {
             self.track_copies(now);
             self.forget_failure(now);
             self.settle(now);
+            self.track_fault(now);
             let has_failed = self.fail(now);
             self.decision = self.choose(has_failed, now);
             if let Some((choice, config_maps)) = self.decision.change.take() {
@@ -351,6 +357,7 @@ impl Member {
                 Some(self.workload_timeout_at()),
                 self.unready_fails_at(),
                 self.join_retry_at(),
+                self.fault.as_ref().map(|fault| fault.retry_at),
                 self.window_ends_at(),
                 self.leader_verified_at(),
                 self.last_window_ends_at(),

@@ -127,6 +127,8 @@ pub struct Local {
     pub secret_changes: u64,
     /// An [`AttemptSpec::number`] and its progress. The member ignores the progress of an earlier attempt.
     pub progress: Option<(u64, AttemptProgress)>,
+    /// Whether that progress is a rejection whose cause is in this Pod, such as a full disk.
+    pub has_fault: bool,
     /// The program's health.
     pub health: MemberHealth,
     /// Whether the last health check failed. `health` changes only at `health-check-threshold`.

@@ -216,6 +216,11 @@ pub struct Row {
 }
 
 impl Row {
+    /// Returns whether the member has tried the revision, and keeps other files because of an error.
+    pub fn lacks(&self, revision: ConfigMapRevisionId) -> bool {
+        self.revision != revision && self.load == Load::Rejected(revision)
+    }
+
     /// Returns how long the row can stay unchanged while its member holds a slot or is the canary. A running member has
     /// reported a result before then.
     pub(crate) fn expiry(&self) -> Duration {

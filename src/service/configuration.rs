@@ -178,6 +178,7 @@ impl Configuration {
             Input::Rendered(result) => self.on_rendered(result, facts),
             Input::Checked(ended, secrets) => self.on_checked(ended, &secrets, facts),
             Input::Written(result) => self.on_written(result, facts),
+            Input::Drifted(paths) => self.current.set_drifted(paths),
             Input::Restart(turn) => self.on_restart_turn(turn),
             Input::Command(command) => self.on_command(&command, facts),
             Input::Demote(term) => {

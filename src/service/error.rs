@@ -28,6 +28,9 @@ pub enum DiskError {
     /// The service directory cannot be opened or written.
     #[error("{0}")]
     Files(String),
+    /// A file has a name that no volume accepts.
+    #[error("{0}")]
+    FileName(String),
     /// The files have content from a Secret, but their directory is on a disk.
     #[error(
         "cannot write the content of a Secret to {}, which is not in memory; mount an emptyDir with medium: Memory \
@@ -67,6 +70,25 @@ pub enum DiskError {
     /// The writer thread panicked.
     #[error("internal error: writing this configuration panicked; please report this bug")]
     Panicked,
+}
+
+impl DiskError {
+    /// Returns whether the cause is in this Pod, so that another Pod may be able to write the same files.
+    fn is_fault(&self) -> bool {
+        match self {
+            DiskError::User(_)
+            | DiskError::UntrustedPath(_)
+            | DiskError::Files(_)
+            | DiskError::Link(_)
+            | DiskError::LostLink(_)
+            | DiskError::AbandonedChecks(_) => true,
+            DiskError::FileName(_)
+            | DiskError::SecretOnDisk { .. }
+            | DiskError::Hook { .. }
+            | DiskError::Environment(_)
+            | DiskError::Panicked => false,
+        }
+    }
 }
 
 /// A failure of the `check` hook.
@@ -158,6 +180,11 @@ impl UpdateError {
     /// Returns whether a template or the check has rejected the inputs, so that other inputs may succeed.
     pub(crate) fn is_invalid_input(&self) -> bool {
         matches!(self, UpdateError::Config(_) | UpdateError::Check(_))
+    }
+
+    /// Returns whether the error is a fault of this Pod, which proves nothing about the revision.
+    pub(crate) fn is_fault(&self) -> bool {
+        matches!(self, UpdateError::Disk(errors) if errors.iter().all(DiskError::is_fault))
     }
 
     /// Returns the last lines of a failed check's output. Other errors have none.

@@ -111,6 +111,8 @@ pub enum Input {
     Checked(Result<Event, Vec<DiskError>>),
     /// The response to [`Output::Write`].
     Written(Result<WriteReport, WriteError>),
+    /// The files and links that another process has changed. See [`WriteReport::drifted`].
+    Drifted(Vec<String>),
     /// The result of an [`Output::Run`] or an [`Output::Drain`].
     Lifecycle(Event),
     /// The `suitability` hook exited.
@@ -151,8 +153,10 @@ pub enum Signal {
 pub struct WriteReport {
     /// Whether the `install` hook has already succeeded for this package.
     pub installed: bool,
-    /// Files that another process changed or removed. The next start restores them.
+    /// Files that another process changed or removed. The next edit or start restores them.
     pub drifted: Vec<String>,
+    /// Files that had drifted and are restored. The program may have loaded another version of them.
+    pub restored: Vec<String>,
 }
 
 /// A failure to write a rendered configuration to disk.
@@ -244,6 +248,8 @@ pub struct Write {
     pub settings: Arc<Settings>,
     /// The service's paths.
     pub paths: Paths,
+    /// Whether the write applies other ConfigMaps. It then also restores the files that another process has changed.
+    pub is_edit: bool,
 }
 
 /// The parameters of [`Service::new`].

@@ -394,6 +394,10 @@ impl Rollout {
             secrets,
             secret_changes,
             progress: progress.map(|(attempt, report)| (*attempt, to_progress(report))),
+            has_fault: matches!(
+                progress,
+                Some((_, Report::Error(RevisionError::Rejected(error)))) if error.is_fault()
+            ),
             health,
             fails_check: matches!(facts.program.condition(), Condition::Failing(_)),
             wants_restart: wants_slot || is_restarting,

@@ -2,6 +2,7 @@
 //!
 //! These operations can block, so they run on the [`writer`](super::writer) thread.
 
+mod drift;
 pub(super) mod install;
 mod linking;
 mod secrets;
@@ -28,6 +29,7 @@ use kubesup_settings::paths::DISK;
 use kubesup_state::ServiceFile;
 use tracing::{debug, error, info, warn};
 
+use self::drift::Drift;
 pub(super) use self::secrets::CapturedOutput;
 use crate::Host;
 
@@ -56,8 +58,7 @@ pub(super) struct Disk {
     confirmed: (Arc<Files>, Arc<Uploaded>),
     /// Whether the next write must compare with the disk, for example after a partial write.
     stale: bool,
-    /// The files that are known to have drifted.
-    drifted: Vec<String>,
+    drift: Drift,
     /// The symlinks through which the program reads its files.
     links: Option<Links>,
     /// Whether the symlinks were created successfully.
@@ -151,6 +152,14 @@ impl Disk {
     fn try_write(&mut self, write: &Write) -> Result<WriteReport, Vec<DiskError>> {
         let config = &write.config;
         self.prepare(write)?;
+        if write.is_edit {
+            self.begin_repair();
+        }
+        // A link that cannot be restored must keep the change from the program, which a restart would stop for good.
+        let reaches_program = self.drift.reaches_program(write);
+        if reaches_program {
+            self.repair_links()?;
+        }
         self.put_in_place(write, &config.files)?;
         self.is_staged_in_place = false;
         if write.settings.check.is_some() {
@@ -160,22 +169,27 @@ impl Disk {
             // The first start follows immediately.
             self.copy_run();
         }
+        let restored = if reaches_program {
+            self.drift.deliver(write)
+        } else {
+            Vec::new()
+        };
         Ok(WriteReport {
             installed: self.is_installed(&config.package.metadata),
-            drifted: self.drifted.clone(),
+            drifted: self.drift.paths(),
+            restored,
         })
     }
 
     /// Writes these rendered files, and the service files and links of a revision.
     fn put_in_place(&mut self, write: &Write, rendered: &Arc<Files>) -> Result<(), Vec<DiskError>> {
-        let failed = |error: FilesError| vec![DiskError::Files(error.to_string())];
         let uploaded = &write.cluster_state.inputs.files;
         let has_changed = self.stale || self.on_disk != *rendered || *self.uploaded != *uploaded;
         if has_changed
             && let Err(error) = self.sync_files(rendered, uploaded, secrecy(&write.config))
         {
             self.mark_uncertain(rendered, uploaded);
-            return Err(failed(error));
+            return Err(disk_errors(&error));
         }
         self.link()
     }
@@ -200,7 +214,7 @@ impl Disk {
                 Host::Container if !metadata.installed => Readers::All,
                 _ => Readers::Group,
             };
-            let failed = |error: FilesError| vec![DiskError::Files(error.to_string())];
+            let failed = |error| disk_errors(&error);
             if paths.root.join(DISK).is_dir() {
                 link_data_directories(&paths.svc, &paths.disk_svc(), owner).map_err(failed)?;
             }
@@ -246,10 +260,13 @@ impl Disk {
         drifted.extend(written.drifted);
         changed.extend(written.written.into_iter().chain(written.removed));
         self.renew_links(&changed);
-        for path in drifted.iter().filter(|path| !self.drifted.contains(path)) {
-            debug!(%path, "file was changed or removed externally, restoring it before the next start");
+        for path in drifted
+            .iter()
+            .filter(|path| !self.drift.found.contains(path))
+        {
+            debug!(%path, "file was changed or removed externally, restoring it with the next edit or start");
         }
-        self.drifted = drifted;
+        self.drift.found = drifted;
         self.secrecy = secrecy;
         self.on_disk = Arc::clone(rendered);
         if *self.uploaded != *uploaded {
@@ -285,12 +302,21 @@ impl Disk {
                 for path in &restored {
                     info!(%path, "restored file that was changed or removed externally");
                 }
-                self.drifted.clear();
+                self.drift.found.clear();
+                self.drift.repaired.clear();
             }
             Err(error) => {
                 warn!(%error, "cannot restore externally changed files, starting the program anyway");
             }
         }
+    }
+}
+
+fn disk_errors(error: &FilesError) -> Vec<DiskError> {
+    if error.is_invalid_name() {
+        vec![DiskError::FileName(error.to_string())]
+    } else {
+        vec![DiskError::Files(error.to_string())]
     }
 }
 
@@ -373,6 +399,7 @@ mod tests {
             cluster_state: Arc::new(state),
             settings: Arc::new(settings),
             paths,
+            is_edit: false,
         }
     }
 
@@ -463,9 +490,58 @@ mod tests {
         let third = [("a", "1"), ("b", "1"), ("c", "3")];
         assert_eq!(write(&mut disk, &third), Ok(no_drift));
         fs::write(config.join("a"), "theirs").expect("a file");
-        disk.invalidate();
+        disk.rescan();
         assert_eq!(write(&mut disk, &third), Ok(Vec::new()), "HUP");
         assert_eq!(text("a"), "1");
+    }
+
+    #[test]
+    fn restored_file_counts_as_drift_until_write_delivers_it() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let top = dir.path().canonicalize().expect("a directory");
+        let (root, link) = (top.join("root"), top.join("b").display().to_string());
+        let keys = [
+            (Key::Root, &*root.display().to_string()),
+            (Key::Link, &*format!("b={link}")),
+            (Key::Check, "true"),
+        ];
+        let settings = Arc::new(settings(&keys));
+        let write = |text, is_edit| Write {
+            settings: Arc::clone(&settings),
+            is_edit,
+            ..write(&root, &[("a", "1"), ("b", "1"), ("c", text)])
+        };
+        let mut disk = Disk::new(&[]);
+        disk.write(&write("1", false)).expect("the write succeeds");
+        assert!(disk.scan().is_empty());
+        fs::write(root.join("svc/db/config/a"), "theirs").expect("a file");
+        fs::remove_file(&link).expect("a link");
+        let drifted = [link.as_str(), "config/a"];
+        assert_eq!(disk.scan(), drifted);
+
+        // The check tests the revision's bytes, and rejects the edit.
+        disk.stage(&write("typo", true)).expect("staged files");
+        let read = |path| fs::read_to_string(top.join(path)).expect("a file");
+        assert_eq!(["root/svc/db/config/a", "b"].map(read), ["1"; 2]);
+        disk.unstage();
+        assert_eq!(disk.scan(), drifted);
+
+        let report = disk.write(&write("2", true)).expect("the write succeeds");
+        assert_eq!(report.restored, ["config/a", "config/b"]);
+        assert!(report.drifted.is_empty() && disk.scan().is_empty());
+    }
+
+    #[test]
+    fn invalid_name_is_no_error_of_volume() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut write = write(dir.path(), &[]);
+        let files = &mut Arc::make_mut(&mut write.config).files;
+        Arc::make_mut(files).insert(format!("config/{}", "a".repeat(300)), String::new());
+        let failed = Disk::new(&[]).write(&write).expect_err("the write fails");
+        assert!(
+            matches!(failed.errors[..], [DiskError::FileName(_)]),
+            "{failed:?}"
+        );
     }
 
     /// Runs a test exclusively, because a child forked by another test holds a copy of each lock until `exec`.

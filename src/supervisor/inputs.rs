@@ -17,6 +17,7 @@ impl Supervisor {
             Done::Staged(Ok(())) => self.starts.add(Hook::Check, Ticket::default()),
             Done::Staged(result) => self.on_staged(result),
             Done::Linked(result) => self.starts.link_error = result.err(),
+            Done::Scanned(paths) => self.inputs.push_back(Input::Drifted(paths)),
             Done::Other => {}
         }
         self.start_ready_jobs();

@@ -6,6 +6,7 @@ mod check_hook;
 mod control;
 mod dependencies;
 mod disk;
+mod drift_timer;
 mod handle;
 mod history;
 mod inputs;
@@ -29,6 +30,7 @@ use cache::CacheWriter;
 use check_hook::PendingCheck;
 pub use dependencies::{Dependencies, Host};
 use disk::Disk;
+use drift_timer::DriftTimer;
 use futures::StreamExt as _;
 use handle::SupervisorChannels;
 pub use handle::{ClusterRequest, Handle};
@@ -78,6 +80,7 @@ struct Supervisor {
     user_toml: UserTomlFile,
     watched_files: WatchedFiles,
     writer: Writer,
+    drift_timer: DriftTimer,
     starts: PendingStarts,
     pending_check: Option<PendingCheck>,
     cache: CacheWriter,
@@ -111,6 +114,8 @@ enum Wake {
     Disk(Done),
     /// The files of a pending job were read. The flag is whether its working directory exists.
     Prefetched(Hook, bool),
+    /// A comparison of the files with the revision is due.
+    Scan,
     /// A history write is due.
     SaveHistory,
     /// The channel of watch updates has closed.
@@ -162,6 +167,7 @@ impl Supervisor {
             user_toml: UserTomlFile::default(),
             watched_files: WatchedFiles::default(),
             writer: Writer::new(disk),
+            drift_timer: DriftTimer::default(),
             starts: PendingStarts::default(),
             pending_check: None,
             cache,
@@ -217,6 +223,7 @@ impl Supervisor {
                 }
                 Wake::Disk(done) => self.on_disk_done(done),
                 Wake::Prefetched(job, has_directory) => self.on_prefetched(job, has_directory),
+                Wake::Scan => _ = self.writer.submit(Task::Scan),
                 Wake::SaveHistory => self
                     .history_writer
                     .write(&self.channels.publisher.history()),
@@ -278,6 +285,7 @@ impl Supervisor {
             },
             () = self.termination.flush(), if self.termination.is_busy() => Wake::More,
             (job, has_directory) = self.starts.prefetched() => Wake::Prefetched(job, has_directory),
+            () = self.drift_timer.tick() => Wake::Scan,
             () = cleanup => Wake::Cleanup,
             () = sleep_until(self.start, self.service.due()) => Wake::Input(Input::Tick),
         }

@@ -156,6 +156,9 @@ impl Supervisor {
                 job: Hook::Run,
                 pid,
             }) => {
+                if self.service.has_group() {
+                    self.drift_timer.restart();
+                }
                 let ticket = self.writer.submit(Task::UpdatePidFile(Some(pid)));
                 self.starts.started = event.map(|event| (ticket, event));
             }

@@ -26,6 +26,8 @@ pub(super) enum Task {
     Unstage,
     /// Makes the next write compare with the disk and overwrite any drift.
     Invalidate,
+    /// Finds the drifted files and links.
+    Scan,
     /// Restores drifted files.
     Restore,
     /// Recreates the links that another process has changed.
@@ -47,6 +49,8 @@ pub(super) enum Done {
     Staged(Result<(), Vec<DiskError>>),
     /// The result of restoring the links.
     Linked(Result<(), DiskError>),
+    /// The paths that have drifted.
+    Scanned(Vec<String>),
     /// Any other task has completed.
     Other,
 }
@@ -102,6 +106,8 @@ impl Writer {
             Task::Stage(_) => self.has_staged = true,
             Task::Unstage if !self.has_staged => return self.submitted,
             Task::Unstage => self.has_staged = false,
+            // The scans must not accumulate while the disk is stalled.
+            Task::Scan if self.disk.is_none() => return self.submitted,
             _ => {}
         }
         let is_before_hooks = matches!(task, Task::Restore | Task::UpdatePidFile(_));
@@ -207,8 +213,9 @@ impl Disk {
             Task::Write(write) => return Done::Written(self.write(write)),
             Task::Stage(write) => return Done::Staged(self.stage(write)),
             Task::RestoreLinks => return Done::Linked(self.restore_links()),
+            Task::Scan => return Done::Scanned(self.scan()),
             Task::Unstage => self.unstage(),
-            Task::Invalidate => self.invalidate(),
+            Task::Invalidate => self.rescan(),
             Task::Restore => self.restore(),
             Task::CopyRun => self.copy_run(),
             Task::UpdatePidFile(pid) => self.update_pid_file(*pid),

@@ -5,6 +5,7 @@ mod check_hook;
 mod check_setting;
 mod confirmation;
 pub mod delivery;
+mod drift;
 pub mod edit_safety;
 mod editors;
 mod environment;

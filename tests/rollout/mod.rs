@@ -1,5 +1,6 @@
 //! Tests canary rollouts with one kubesup process for each member, on a real API server.
 
+mod disk;
 mod effect;
 mod failures;
 mod format;

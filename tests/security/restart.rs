@@ -55,6 +55,14 @@ impl Directory {
         assert!(!loaded.contains("forged"), "{log}");
     }
 
+    /// Asserts that kubesup has rejected a change without stopping the program.
+    #[track_caller]
+    fn assert_kept(&self, kubesup: &Kubesup, pid: i64) {
+        self.assert_refused(kubesup);
+        kubesup.wait_readyz(ERROR);
+        assert_eq!(kubesup.main_pid(), pid);
+    }
+
     #[track_caller]
     fn assert_exit(&self, kubesup: &mut Kubesup) {
         self.assert_refused(kubesup);
@@ -119,11 +127,12 @@ fn lost_link_ends_container_after_crash() {
 }
 
 #[test]
-fn lost_link_ends_container_after_edit() {
+fn lost_link_keeps_program_running_after_edit() {
     let package = package();
-    let (dir, mut kubesup) = start_and_redirect(&package, &[]);
+    let (dir, kubesup) = start_and_redirect(&package, &[]);
+    let pid = kubesup.main_pid();
     package.write("config/app.conf", "changed\n");
-    dir.assert_exit(&mut kubesup);
+    dir.assert_kept(&kubesup, pid);
 }
 
 #[test]
@@ -154,7 +163,7 @@ fn lost_link_ends_container_after_restart_command() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn lost_link_ends_container_after_change_of_role() {
+fn lost_link_keeps_follower_from_promotion() {
     let (group, dir) = (Group::new(Timing::Defaults), Directory::new());
     let leader = group.members(1).remove(0);
     group.wait_term(1);
@@ -168,14 +177,16 @@ fn lost_link_ends_container_after_change_of_role() {
         &format!("#!/bin/sh\n{LOAD}\nexec sleep 1000\n"),
     );
     let builder = dir.link(group.namespace.kubesup(), "role");
-    let mut follower = builder
+    let follower = builder
         .env("POD_NAME", "demo-1")
         .package(package.path())
         .start();
     wait_until("the program follows", || dir.loaded(), |it| it == "follows");
+    let pid = follower.main_pid();
     dir.redirect();
     leader.kubesup.signal(15);
-    dir.assert_exit(&mut follower);
+    dir.assert_kept(&follower, pid);
+    assert_eq!(dir.loaded(), "follows");
 }
 
 #[test]

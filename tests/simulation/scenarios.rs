@@ -8,6 +8,7 @@ mod gate;
 mod groups;
 mod large;
 mod leaders;
+mod pod_faults;
 mod programs;
 mod regressions;
 mod reloads;

@@ -37,6 +37,13 @@ impl Lifecycle {
         }
     }
 
+    /// Treats the files like those of a torn write that the program has read.
+    pub(super) fn on_restored(&mut self, paths: Vec<String>) {
+        let data = paths.into_iter().filter(|path| action::is_data(path));
+        self.stray.torn.extend(data);
+        self.stray.read |= self.stray.is_torn();
+    }
+
     pub(super) fn on_delivered(
         &mut self,
         delivery: Delivery,

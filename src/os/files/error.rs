@@ -85,6 +85,17 @@ pub enum FilesError {
     },
 }
 
+impl FilesError {
+    /// Returns whether the name of a file is the cause, so that the write would fail on any volume.
+    pub fn is_invalid_name(&self) -> bool {
+        match self {
+            FilesError::Path { .. } | FilesError::OutsideLayout { .. } => true,
+            FilesError::Io { source, .. } => source.kind() == io::ErrorKind::InvalidFilename,
+            _ => false,
+        }
+    }
+}
+
 /// Returns a suggested fix for an I/O error, including the separator, or an empty string.
 fn advice(source: &io::Error) -> &'static str {
     match source.kind() {

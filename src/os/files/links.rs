@@ -16,7 +16,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use super::{SUPERVISOR_DIRECTORY, atomic, symlinks, tree, trust};
+use super::{SUPERVISOR_DIRECTORY, aside, atomic, symlinks, tree, trust};
 
 /// The flags for opening the ancestor directories of a link.
 const DIRECTORY: OFlags = super::PATH_ONLY
@@ -63,8 +63,9 @@ impl Links {
         }
     }
 
-    /// Sets the [record](Links::record) of the links that this container or a previous one has created. A file at such a
-    /// path is not the image's, so it is always replaced. A directory from another image has a different inode.
+    /// Sets the [record](Links::record) of the links that this container or a previous one has created. A file or a
+    /// directory at such a path is not the image's, so it is moved aside. A directory from another image has a different
+    /// inode.
     pub fn set_record(&mut self, record: String) {
         self.record = record;
     }
@@ -111,10 +112,16 @@ impl Links {
         lines.collect()
     }
 
-    /// Returns whether a file at the path of a link must not be replaced.
-    fn keeps_file(&self, path: &Path) -> bool {
-        let is_recorded = |line: String| self.record.split_inclusive('\n').any(|it| it == line);
-        self.on_conflict == OnConflict::Keep && !self.line(path).is_some_and(is_recorded)
+    /// Returns the links that are missing, or that another process has replaced. Changes nothing.
+    pub fn changed(&self) -> impl Iterator<Item = &Link> {
+        (self.links.iter())
+            .filter(|link| link.path.read_link().ok() != Some(self.svc.join(&link.target)))
+    }
+
+    /// Returns whether kubesup has created a link at this path before.
+    fn is_recorded(&self, path: &Path) -> bool {
+        let has_line = |line: String| self.record.split_inclusive('\n').any(|it| it == line);
+        self.line(path).is_some_and(has_line)
     }
 
     /// Returns the record line for a link.
@@ -132,41 +139,38 @@ impl Links {
         };
         let failure = |error: Errno| describe_error(error, parent);
         let directory = self.directory(parent)?;
-        match statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) {
+        let kind = match statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) {
             Err(Errno::NOENT) => {
                 symlinkat(&target, &directory, name).map_err(failure)?;
                 return Ok(true);
             }
-            Err(error) => return Err(failure(error)),
-            Ok(found) if FileType::from_raw_mode(found.st_mode).is_symlink() => {
-                let found = readlinkat(&directory, name, Vec::new()).map_err(failure)?;
-                if found.as_bytes() == target.as_os_str().as_bytes()
-                    && if_correct == IfCorrect::Keep
-                {
-                    return Ok(false);
-                }
-                let found = Path::new(OsStr::from_bytes(found.as_bytes()));
-                // A link into this service's directory, or that of a previous service, belongs to kubesup.
-                let managed = self.svc.parent().unwrap_or(&self.svc);
-                if !found.starts_with(managed) && self.keeps_file(&link.path) {
-                    return Err(format!(
-                        "a link to {} already exists; {REMOVE}",
-                        found.display()
-                    ));
-                }
+            found => FileType::from_raw_mode(found.map_err(failure)?.st_mode),
+        };
+        let conflict = if kind.is_symlink() {
+            let found = readlinkat(&directory, name, Vec::new()).map_err(failure)?;
+            if found.as_bytes() == target.as_os_str().as_bytes() && if_correct == IfCorrect::Keep {
+                return Ok(false);
             }
-            Ok(found) if FileType::from_raw_mode(found.st_mode).is_dir() => {
-                return Err(
-                    "a directory already exists; remove it from the image, or link the individual files in it"
-                        .to_owned(),
-                );
+            let found = Path::new(OsStr::from_bytes(found.as_bytes()));
+            // A link into this service's directory, or that of a previous service, belongs to kubesup.
+            let managed = self.svc.parent().unwrap_or(&self.svc);
+            (!found.starts_with(managed))
+                .then(|| format!("a link to {} already exists; {REMOVE}", found.display()))
+        } else if kind.is_dir() {
+            Some("a directory already exists; remove it from the image, or link the individual files in it".to_owned())
+        } else {
+            Some(format!("a file already exists; {REMOVE}"))
+        };
+        match conflict {
+            Some(_) if self.is_recorded(&link.path) => {
+                aside::move_aside(&directory, name, &link.path).map_err(failure)?;
             }
-            Ok(_) if self.keeps_file(&link.path) => {
-                return Err(format!("a file already exists; {REMOVE}"));
+            Some(error) if kind.is_dir() || self.on_conflict == OnConflict::Keep => {
+                return Err(error);
             }
-            Ok(_) => {}
+            _ => {}
         }
-        // Create a temporary link and rename it, so that the path always exists.
+        // Create a temporary link and rename it, so that a replacement is atomic.
         let staged = atomic::stage_link(&directory, name, &target, None);
         staged.and_then(atomic::Staged::commit).map_err(failure)?;
         Ok(true)

@@ -43,9 +43,7 @@ impl ServiceFiles {
             check(name)?;
             let at = format!("{DIRECTORY}/{name}");
             let needs_new_mode = self.modes.have_changed(&at, self.uploaded.assigned(&at));
-            let found = self.tree.read(&stored(version, name), content.len())?;
-            let is_same = found.is_some_and(|bytes| bytes == *content)
-                && self.tree.read_link(&at) == Some(link_target(name));
+            let is_same = self.has_upload(version, name, content)?;
             ledger.add_file(&at);
             if needs_new_mode || !is_same && before.get(name) != Some(content) {
                 summary.written.push(at.clone());
@@ -73,6 +71,24 @@ impl ServiceFiles {
         }
         self.save_uploaded_ledger(self.pruned(&ledger, &wanted)?)?;
         Ok(summary)
+    }
+
+    /// Returns the paths of the service files that are known to differ on disk.
+    pub(super) fn changed_uploads(&self, files: &Contents<'_>) -> Vec<String> {
+        let version = self.version();
+        let changed = files
+            .iter()
+            .filter(|(name, content)| matches!(self.has_upload(version, name, content), Ok(false)));
+        changed
+            .map(|(name, _)| format!("{DIRECTORY}/{name}"))
+            .collect()
+    }
+
+    /// Returns whether a service file has this content, and still has its link.
+    fn has_upload(&self, version: u64, name: &str, content: &[u8]) -> Result<bool, FilesError> {
+        let found = self.tree.read(&stored(version, name), content.len())?;
+        Ok(found.is_some_and(|bytes| bytes == content)
+            && self.tree.read_link(&format!("{DIRECTORY}/{name}")) == Some(link_target(name)))
     }
 
     /// Writes the next version and switches to it. Then replaces the links of the changed files, so that a program that

@@ -16,7 +16,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::attributes::{Attributes, Readers};
-use super::{FilesError, Owner, SERVICE_DIRECTORY, SUPERVISOR_DIRECTORY, atomic};
+use super::{FilesError, Owner, SERVICE_DIRECTORY, SUPERVISOR_DIRECTORY, aside, atomic};
 
 pub(super) const DIRECTORY: OFlags = OFlags::RDONLY
     .union(OFlags::DIRECTORY)
@@ -266,6 +266,14 @@ impl Tree {
         self.directory(parent)
             .and_then(|directory| renameat(&directory, temporary, &directory, name))
             .map_err(|error| self.failed("replace file", relative, error))
+    }
+
+    /// Gives a file or a directory a hidden name in the same directory.
+    pub(super) fn move_aside(&self, relative: &str) -> Result<(), FilesError> {
+        let (parent, name) = split(relative);
+        self.directory(parent)
+            .and_then(|it| aside::move_aside(&it, name.as_ref(), &self.path(relative)))
+            .map_err(|error| self.failed("rename", relative, error))
     }
 
     /// Creates a hard link in an existing directory, without following symlinks.

@@ -71,6 +71,10 @@ impl Member {
         has_failed: bool,
         now: Duration,
     ) -> Option<(Choice, &ConfigMapRevision)> {
+        // 6: an error of this Pod only postpones the edit.
+        if let Some(written) = self.revision_after_fault() {
+            return Some((Choice::Return, written));
+        }
         match &self.state {
             // 1 and 2: a container starts with the latest or the stable revision.
             MemberState::Waiting if !self.is_alone() || self.local.written.is_none() => {
@@ -116,7 +120,7 @@ impl Member {
         }
         // 4 and 5: every other change needs a slot or an exemption.
         let next = self.latest_or_fallback()?;
-        if !self.permits(Need::Revision(next.id())) {
+        if !self.permits(Need::Revision(next.id())) || self.is_set_aside(next.id(), now) {
             return None;
         }
         // 6: a member that is down with a failed edit returns, even if its health checks have not reached the threshold.

@@ -137,6 +137,7 @@ impl Member {
     /// Returns the current error of the program or the Pod with the attempted revision.
     pub(super) fn symptom(&self, now: Duration) -> Option<(Cause, &str)> {
         match self.progress()? {
+            _ if self.current_fault().is_some() => None,
             AttemptProgress::Error(cause, reason) => Some((*cause, reason)),
             _ if self.cannot_lead() => Some((Cause::Health, "the program failed as the leader")),
             _ if self.unready_fails_at()? <= now => Some((Cause::Health, UNREADY)),

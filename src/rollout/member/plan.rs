@@ -146,7 +146,8 @@ impl Member {
             });
         }
         // The canary has withdrawn the edit, or has returned from a previous one.
-        if row.is_fallback && group.failure().is_none() && self.is_canary(group) {
+        let has_left = row.is_fallback && group.failure().is_none();
+        if (has_left || row.lacks(group.target)) && self.is_canary(group) {
             group.remove_canary();
         }
     }

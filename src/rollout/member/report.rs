@@ -49,6 +49,7 @@ impl Member {
                     _ => old.load,
                 }
             }
+            _ if let Some(fault) = &self.fault => Load::Rejected(fault.revision),
             // The reload of a program that is down fails with any files.
             _ if self.cause() == Some(Cause::Reload) && self.is_down() => Load::Pending,
             _ => self.local.load,
@@ -89,12 +90,13 @@ impl Member {
         {
             return Some(rejection.clone());
         }
-        let mut rejection = self.local.rejection.clone().unwrap_or_else(|| Rejection {
-            reason: self.harm(),
-            is_final: true,
-        });
-        rejection.reason = super::fail::shorten(&rejection.reason);
-        Some(rejection)
+        let (reason, is_final) = match (&self.fault, &self.local.rejection) {
+            (Some(fault), _) if row.outcome != Outcome::Broken => (fault.reason.clone(), true),
+            (_, Some(rejection)) => (rejection.reason.clone(), rejection.is_final),
+            (_, None) => (self.harm(), true),
+        };
+        let reason = super::fail::shorten(&reason);
+        Some(Rejection { reason, is_final })
     }
 
     /// Records this member's warnings about the target. Members can disagree, so each replaces the warnings of another

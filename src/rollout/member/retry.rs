@@ -13,7 +13,7 @@ use crate::{Cause, ConfigMapRevisionId, Group, Handover, Load, MemberHealth, Row
 
 /// The initial backoff before a failing member retries a failed edit. It doubles up to the timeout.
 /// A short failure of the stable revision is over by then.
-const RETRY_BACKOFF: Duration = Duration::from_secs(5);
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The delay before a healthy Pod without the canary first tries a failed edit again.
 ///
@@ -76,7 +76,8 @@ impl Member {
             None if self.state.is_retrying() || self.history == ContainerHistory::New => {
                 (attempt.since, settings.stability_window)
             }
-            None => return None,
+            // A healthy program can take long to pass the kubelet's probes.
+            None => (self.readiness_since(Readiness::Unready)?, settings.timeout),
         };
         since.checked_add(exponential(
             initial,
@@ -91,6 +92,7 @@ impl Member {
         is_due(self.retry_at(), now)
             && self.latest() == failed
             && self.attempted() != failed
+            && !failed.is_some_and(|it| self.is_set_aside(it, now))
             && self.is_newest(self.template)
             && !self.has_working_peer()
     }

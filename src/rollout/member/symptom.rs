@@ -90,6 +90,8 @@ pub enum Dismissal {
     Updating,
     /// The restart of another member can explain the bad health.
     MayLackQuorum,
+    /// The member was down, and the revision works on another member.
+    WorksElsewhere,
     /// The program has not worked without the revision either, and the edit can be a part of the fix.
     NoWitness,
 }
@@ -116,6 +118,9 @@ pub fn judge(cause: Cause, facts: &Facts<'_>) -> Judgment {
         }
         if facts.is_updating {
             return Judgment::Ignored(Dismissal::Updating);
+        }
+        if prior_health.is_some() && facts.group.is_some_and(|it| it.stage != Stage::Canary) {
+            return Judgment::Ignored(Dismissal::WorksElsewhere);
         }
     }
     match (cause, prior_health) {
@@ -151,12 +156,10 @@ pub fn may_lack_quorum(cause: Cause, has_restarting_peer: bool) -> bool {
     cause == Cause::Health && has_restarting_peer
 }
 
-/// Returns whether the target has worked on some member, or another member that worked before is testing it.
+/// Returns whether another member that worked before is testing the target.
 fn has_better_witness(facts: &Facts<'_>) -> bool {
-    facts.group.is_some_and(|group| {
-        let other_canary = group.canary.filter(|it| it.pod != facts.pod);
-        group.stage != Stage::Canary || other_canary.is_some_and(|it| !it.was_down)
-    })
+    let canary = facts.group.and_then(|group| group.canary);
+    canary.is_some_and(|it| it.pod != facts.pod && !it.was_down)
 }
 
 /// Returns whether the symptom makes a new container [start](super::start) with the other revision. That proves nothing

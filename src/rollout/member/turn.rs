@@ -50,6 +50,7 @@ impl Member {
         if self.history == ContainerHistory::New
             || self.attempted() == Some(revision)
             || is_retrying
+            || self.is_set_aside(revision, now)
         {
             return None;
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kubesup_lifecycle::status::Condition;
 use kubesup_lifecycle::status::Phase;
 use kubesup_rollout::{Load, Rejection, SecretProgress};
-use kubesup_settings::private;
+use kubesup_settings::{private, truncate};
 
 use super::Configuration;
 use super::message::{Facts, Output};
@@ -70,6 +70,15 @@ impl Configuration {
         }
         if let Some(reason) = self.startup.blocking_bind(self.settings(), facts) {
             return rejected(&format!("a new Pod cannot start: {reason}"), false);
+        }
+        // An edit that is not on disk yet restores the files.
+        if self.has_attempted_files() && !self.drifted().is_empty() {
+            let paths = truncate::list(self.drifted().iter().cloned(), 3);
+            let reason = format!(
+                "another process has changed {paths}; replace the Pod, or move that change from the entrypoint or the \
+                 program to the ConfigMap"
+            );
+            return rejected(&reason, true);
         }
         // The row's outcome already shows the restart for an edit.
         let restarts_for_state = facts.program.wants_restart()

@@ -68,6 +68,8 @@ pub(crate) enum Input {
     Checked(Result<Event, Vec<DiskError>>, Secrets),
     /// The response to [`Output::Write`].
     Written(Result<WriteReport, WriteError>),
+    /// Another process has changed these files and links.
+    Drifted(Vec<String>),
     /// The response to [`Output::RestartRequired`]. After `Wait`, the response `Now` follows when the restart may begin.
     Restart(RestartTurn),
     /// The lifecycle issued this command.
@@ -105,6 +107,8 @@ pub(crate) enum Output {
     /// An edit is valid, but needs a planned restart. Respond with [`Input::Restart`] immediately.
     RestartRequired,
     Write(Write),
+    /// See [`Event::Restored`].
+    Restored(Vec<String>),
     /// The write succeeded or failed. See [`Event::WriteEnded`].
     WriteEnded {
         is_torn: bool,

@@ -211,6 +211,7 @@ impl Configuration {
                 cluster_state: Arc::clone(&update.cluster_state),
                 settings: Arc::clone(self.current.settings()),
                 paths: self.current.paths(),
+                is_edit: self.updater.is_edit(&update),
             },
             Err(errors) => return self.reject(update, UpdateError::Config(errors), facts),
         };
@@ -448,6 +449,9 @@ impl Configuration {
             self.verifier.forget_reloads();
         }
         self.current.set_drifted(report.drifted);
+        if !report.restored.is_empty() {
+            self.outputs.push(Output::Restored(report.restored));
+        }
         let rendered = Arc::unwrap_or_clone(rendered);
         self.current
             .publish(&update.cluster_state, rendered, &mut self.outputs);

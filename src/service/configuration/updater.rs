@@ -500,7 +500,7 @@ impl DiskUpdater {
     /// Returns whether the update replaces the files on disk with those of other ConfigMaps.
     ///
     /// A first start, a Secret and the endpoints have no fallback, so they proceed if their check passes.
-    fn is_edit(&self, update: &DiskUpdate) -> bool {
+    pub(crate) fn is_edit(&self, update: &DiskUpdate) -> bool {
         let candidate = update.candidate.as_ref();
         self.on_disk.is_some() && candidate.is_some_and(Candidate::has_config_maps)
     }

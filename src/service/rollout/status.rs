@@ -204,6 +204,11 @@ impl Rollout {
         let desired = summary.progress.map(|it| it.desired);
         status.omits_shared_events =
             desired.is_some_and(|it| !writes_shared_events(config.long_id, it));
+        let fault = (member.fault()).map(|reason| {
+            line(&format!(
+                "cannot apply the latest revision in this Pod: {reason}"
+            ))
+        });
         let listed = summary.members.len().min(kubesup_rollout::MAX_MEMBERS);
         status.body = RolloutBody {
             phase: member.phase().map(Into::into),
@@ -213,7 +218,7 @@ impl Rollout {
             stable: group.map(|group| group.stable.to_string()),
             failure: failure.map(|(_, body)| body.message),
             waiting: waiting.as_ref().map(line),
-            errors: summary.problems.iter().map(line).collect(),
+            errors: summary.problems.iter().map(line).chain(fault).collect(),
             omitted_members: desired
                 .unwrap_or(summary.members.len())
                 .saturating_sub(listed),

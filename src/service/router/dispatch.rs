@@ -73,6 +73,7 @@ impl Service {
                 is_torn,
                 is_stray_promotion,
             }),
+            From::Restored(paths) => self.feed(Event::Restored(paths)),
             From::ReadLeaders(reads) => self.observer.read_leaders(reads, &mut self.outputs),
             From::ReadReplicas(reads) => self.observer.read_replicas(reads, &mut self.outputs),
             From::Concluded(conclusion) => self.record_update(*conclusion),

@@ -47,6 +47,7 @@ impl Service {
                 self.configure(Configure::Checked(ended, secrets));
             }
             Input::Written(result) => _ = self.configure(Configure::Written(result)),
+            Input::Drifted(paths) => _ = self.configure(Configure::Drifted(paths)),
             Input::Lifecycle(event) => self.on_lifecycle_event(event),
             Input::SuitabilityResult { ended, stdout } => {
                 self.on_suitability_result(&ended, &stdout);

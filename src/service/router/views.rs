@@ -144,6 +144,11 @@ impl Service {
         self.leadership.role()
     }
 
+    /// Returns whether this Pod takes turns with a group, to which it also reports [`Input::Drifted`](crate::Input::Drifted).
+    pub fn has_group(&self) -> bool {
+        self.rollout.status().is_some()
+    }
+
     /// Returns the settings in effect.
     pub fn settings(&self) -> &Arc<Settings> {
         self.configuration.settings()

@@ -2,6 +2,7 @@
 //!
 //! A program that starts as root must not read a file that one of its workers has put in place of a link.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use kubesup_os::files::Links;
@@ -35,8 +36,7 @@ impl Disk {
         let (Some(links), Some(files)) = (&mut self.links, &self.files) else {
             return Ok(());
         };
-        let recorded = files.recorded_links();
-        links.set_record(recorded.clone());
+        links.set_record(files.recorded_links());
         let created = links.create().map_err(|errors| {
             let errors = errors.iter().map(|it| DiskError::Link(it.to_string()));
             errors.collect::<Vec<_>>()
@@ -45,14 +45,41 @@ impl Disk {
             info!(path = %path.display(), "linked");
         }
         self.is_linked = true;
+        self.record_links();
+        Ok(())
+    }
+
+    /// Records the links in their current directories, for later repairs and for the next container.
+    fn record_links(&mut self) {
+        let (Some(links), Some(files)) = (&mut self.links, &self.files) else {
+            return;
+        };
         let record = links.record();
-        if record != recorded
+        if record != files.recorded_links()
             && let Err(error) = files.record_links(&record)
         {
             warn!(%error, "cannot record the links; if the program replaces a link with a file, the next container will not start");
         }
         links.set_record(record);
-        Ok(())
+    }
+
+    /// Returns the path and the target of each link that another process has changed or removed.
+    pub(super) fn changed_links(&self) -> BTreeMap<String, String> {
+        let (Some(links), true) = (&self.links, self.is_linked) else {
+            return BTreeMap::new();
+        };
+        let changed = links.changed();
+        changed
+            .map(|link| (link.path.display().to_string(), link.target.clone()))
+            .collect()
+    }
+
+    /// Restores the links while the program runs, which may have loaded another file in their place.
+    pub(super) fn repair_links(&mut self) -> Result<(), Vec<DiskError>> {
+        let changed = self.changed_links();
+        self.drift.found.retain(|path| !changed.contains_key(path));
+        self.drift.repaired.extend(changed);
+        self.restore_links().map_err(|error| vec![error])
     }
 
     /// Replaces the links to the changed paths, so that a program that watches a link's directory receives an event.
@@ -69,14 +96,17 @@ impl Disk {
     }
 
     /// Recreates the links that another process has changed or removed. On failure, returns the first error.
-    pub(crate) fn restore_links(&self) -> Result<(), DiskError> {
+    pub(crate) fn restore_links(&mut self) -> Result<(), DiskError> {
         let (Some(links), true) = (&self.links, self.is_linked) else {
             return Ok(());
         };
         match links.create() {
             Ok(created) => {
-                for path in created {
+                for path in &created {
                     info!(path = %path.display(), "restored link that was changed or removed externally");
+                }
+                if !created.is_empty() {
+                    self.record_links();
                 }
                 Ok(())
             }

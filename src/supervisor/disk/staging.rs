@@ -9,13 +9,13 @@ use kubesup_service::{DiskError, Write};
 use kubesup_settings::paths::STAGED;
 use tracing::warn;
 
-use super::{Disk, contents, secrecy};
+use super::{Disk, contents, disk_errors, secrecy};
 
 impl Disk {
     /// Stages a revision for its `check` hook. On failure, returns all errors.
     pub(crate) fn stage(&mut self, write: &Write) -> Result<(), Vec<DiskError>> {
         self.prepare(write)?;
-        self.restore_links().map_err(|error| vec![error])?;
+        self.repair_links()?;
         if write.settings.check.is_some() {
             return self.stage_in_place(write).inspect_err(|_| self.unstage());
         }
@@ -27,7 +27,7 @@ impl Disk {
         let result = files.write_check_dir(STAGED, &staged.files, &uploaded, secrecy(config));
         result.map_err(|error| {
             self.unstage();
-            vec![DiskError::Files(error.to_string())]
+            disk_errors(&error)
         })
     }
 
@@ -41,6 +41,9 @@ impl Disk {
                 .map(|(path, text)| (path.clone(), text.clone()))
                 .collect(),
         );
+        if write.is_edit {
+            self.begin_repair();
+        }
         self.is_staged_in_place = true;
         self.put_in_place(write, &files)
     }

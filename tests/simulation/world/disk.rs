@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kubesup_service::{Input, Write, WriteReport};
+use kubesup_service::{DiskError, Input, Write, WriteError, WriteReport};
 use kubesup_settings::Hook;
 
 use super::container::{Container, ended};
@@ -15,6 +15,10 @@ pub enum Work {
     Render(Box<Input>),
     Check(Write),
     Write(Write),
+}
+
+fn full_disk() -> Vec<DiskError> {
+    vec![DiskError::Files("the disk is full".to_owned())]
 }
 
 impl Container {
@@ -84,10 +88,23 @@ impl World {
     pub(super) fn end_work(&mut self, index: usize, work: Work) {
         let response = match work {
             Work::Render(result) => *result,
+            Work::Check(_) if self.pods[index].has_full_disk => Input::Checked(Err(full_disk())),
+            Work::Write(write) if self.exceeds_disk(index, &write) => {
+                Input::Written(Err(WriteError {
+                    errors: full_disk(),
+                    partial: false,
+                }))
+            }
             Work::Check(write) => self.end_check(index, &write),
             Work::Write(write) => self.end_write(index, &write),
         };
         self.container(index).respond(response);
+    }
+
+    /// Returns whether the write changes a file on a full disk.
+    fn exceeds_disk(&mut self, index: usize, write: &Write) -> bool {
+        let (is_full, container) = (self.pods[index].has_full_disk, self.container(index));
+        is_full && container.disk != Some(container.content(write, &write.config.files))
     }
 
     fn end_check(&mut self, index: usize, write: &Write) -> Input {

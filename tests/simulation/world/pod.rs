@@ -55,6 +55,8 @@ pub struct Pod {
     pub is_crashing: bool,
     /// Whether the check fails with any edit, as if it read a bad copy that a previous container has left.
     pub fails_check: bool,
+    /// Whether no file can be changed, as on a full volume.
+    pub has_full_disk: bool,
     pub quirk: Option<Quirk>,
     pub is_lost: bool,
     /// Whether the Pod cannot reach the Lease.
@@ -137,6 +139,7 @@ impl World {
             is_broken: false,
             is_crashing: false,
             fails_check: false,
+            has_full_disk: false,
             quirk: None,
             is_lost: false,
             is_isolated: false,
@@ -217,6 +220,9 @@ impl World {
     /// Returns the result of the readiness probe.
     pub(super) fn passes_probe(&self, index: usize) -> bool {
         let pod = &self.pods[index];
+        if pod.quirk == Some(Quirk::UnreadyWithOld) && pod.loaded() == Some(Edit::Old) {
+            return false;
+        }
         match self.setup.probe_target {
             ProbeTarget::Kubesup => {
                 let is_replaying =

@@ -22,6 +22,8 @@ pub enum Quirk {
     ExitsAfterReload,
     /// The program exits as soon as it has loaded a bad Secret.
     ExitsWithBadSecret,
+    /// The program is healthy with `Old`, but another container keeps the Pod unready.
+    UnreadyWithOld,
 }
 
 impl Pod {

@@ -2,6 +2,7 @@
 
 use super::Dismissal::{
     Decided, MayLackQuorum, NoAlternative, NoWitness, Recovering, Replaced, Updating,
+    WorksElsewhere,
 };
 use super::Judgment::{Fails, Ignored};
 use super::Proof::{Conclusive, HasWorked, Overdue, Refused};
@@ -130,7 +131,8 @@ fn member_that_was_down_needs_conclusive_symptom() {
         ("overdue canary", |c| _ = c.is_overdue(), overdue),
         ("overdue, other canary was down", |c| _ = c.is_overdue().canary(PEER, true), overdue),
         ("overdue, other canary worked", |c| _ = c.is_overdue().canary(PEER, false), [conclusive, none, none, none]),
-        ("overdue, proven", |c| _ = c.is_overdue().stage(Stage::Proven), [conclusive, none, none, none]),
+        ("overdue, proven", |c| _ = c.is_overdue().stage(Stage::Proven), [Ignored(WorksElsewhere); 4]),
+        ("still healthy, repairing", |c| c.was(PriorHealth::Unready).stage(Stage::Repairing).facts.is_healthy = true, [Ignored(WorksElsewhere); 4]),
         ("rolling update", |c| c.is_overdue().facts.is_updating = true, [Ignored(Updating); 4]),
         ("another target", |c| c.is_overdue().group().target = C.id(), [Ignored(Decided); 4]),
     ]);
