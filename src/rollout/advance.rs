@@ -45,7 +45,8 @@ pub fn advance(
         has_begun = true;
     }
     if let Some(latest) = seen.fresh_latest {
-        has_begun |= group.propose(latest, |id| seen.pods.is_available(id));
+        let is_failing = seen.witnesses_of(group.target).any(|it| it.fails_check);
+        has_begun |= group.propose(latest, is_failing, |id| seen.pods.is_available(id));
     }
     record_release(group, seen);
     end_trial(group, seen);
@@ -295,10 +296,11 @@ pub fn record_stable_context(group: &mut Group, seen: &Observation<'_>) {
 
 impl Group {
     /// Makes `latest` the target, and returns whether the target has changed. The caller must have read `latest` after
-    /// it observed this state.
+    /// it observed this state. `is_failing` means that a health check has just failed with the previous target.
     pub fn propose(
         &mut self,
         latest: ConfigMapRevisionId,
+        is_failing: bool,
         is_available: impl Fn(PodId) -> bool,
     ) -> bool {
         if self.target == latest {
@@ -306,6 +308,7 @@ impl Group {
         }
         // If the new edit fails, the members must not also undo an edit that all of them already run.
         if self.is_proven(self.target)
+            && !is_failing
             && latest != self.stable
             && self.common_revision() == Some(self.target)
             && self.rows.values().any(|row| row.outcome.has_worked())

@@ -47,10 +47,11 @@
 //! 6. **A member that worked before it received the edit can fail it**, until the rollout has ended. A Pod that stays
 //!    unready fails the edit too. The member returns to its own copy immediately, and the others follow with slots. A
 //!    member that was down fails the edit only until it works on some member. It does so in place of a working canary
-//!    after `rollout-timeout`, or if it rejects the edit or a healthy program exits with it. A rejected bind also fails the edit, but then
-//!    every member returns with a slot. If bad health is the only symptom, a member other than the canary needs a slot
-//!    to restart for its return, unless it is still down one window after another member has recovered. In a group
-//!    that elects a leader, the return of a follower waits for available members only for `rollout-timeout`.
+//!    after `rollout-timeout`, or if it rejects the edit or a healthy program exits with it. A rejected bind also fails
+//!    the edit, but then every member returns with a slot. If bad health is the only symptom, a member other than the
+//!    canary needs a slot to restart for its return, unless it is still down one window after another member has
+//!    recovered. In a group that elects a leader, the return of a follower waits for available members only for
+//!    `rollout-timeout`.
 //!    An error of the Pod, such as a full disk, fails nothing. `member/fault.rs` postpones the edit on that member.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or

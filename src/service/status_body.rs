@@ -274,7 +274,7 @@ pub struct ConfigurationBody {
     pub failures: Vec<FailureBody>,
     /// Edited settings that take effect when kubesup next starts.
     pub pending_settings: Vec<String>,
-    /// Files that another process changed or removed. The next start restores them.
+    /// Files and links that another process changed or removed. The next edit or start restores them.
     pub drifted: Vec<String>,
     /// The reason why the program has not loaded the configuration.
     pub reconfigure_failure: Option<String>,

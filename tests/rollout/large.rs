@@ -294,7 +294,9 @@ fn upgrade_keeps_failure_and_state_stays_readable_for_undo() {
         let fields = state["group"].as_object().expect("a group");
         fields.keys().cloned().collect()
     };
-    assert_eq!((&new["version"], keys(&new)), (&old["version"], keys(&old)));
+    // It ignores an unknown field.
+    let expected = &keys(&old) | &["starts".to_owned()].into();
+    assert_eq!((&new["version"], keys(&new)), (&old["version"], expected));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::support::block_on;
 
 /// Returns one member that has reloaded each edit. A program exits if it starts with a greeting that begins with `bound`.
 fn reloaded(edits: &[&str]) -> Group {
-    let mut group = Group::empty();
+    let group = Group::empty();
     group.extend_hook(
         "run",
         "case $(cat {{pkg.svc_config_path}}/greeting) in bound*) echo cannot bind the address >&2; exit 1 ;; esac",

@@ -91,7 +91,7 @@ async fn change(
         if let Some(recorded) = &mut proposed.group {
             let latest = rollout.read_config_maps(&recorded.config_maps).await?;
             // The command has not read the endpoints, so no leader counts as available.
-            recorded.propose(latest.id(), |_| false);
+            recorded.propose(latest.id(), false, |_| false);
         }
         let next = match command(&proposed) {
             Ok(next) => next,

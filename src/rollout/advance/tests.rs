@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{LastWindow, MemberWait, Observation, Pods, Witness, advance};
-use crate::tests::fixture::Revision::{A, B};
+use crate::tests::fixture::Revision::{A, B, C};
 use crate::tests::fixture::{
     ME, NEW, PEER, Revision, THIRD, failure, stable_group, stable_row, workload,
 };
@@ -213,5 +213,20 @@ fn fallback_from_release_keeps_stable_template() {
         ("possible fallback", |c| c.runs_stable_with_release().witness().is_first_revision = false, false),
         ("failed edit", |c| _ = c.runs_stable_with_release().stage(Stage::Failed(failure(PEER, Cause::Exit))), false),
         ("unknown template", |c| c.runs_stable_with_release().witness().template = None, false),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn next_edit_makes_working_target_stable() {
+    let stable = |case: &Case| {
+        let (mut group, witnesses) = (case.group.clone(), case.seen.witnesses.clone());
+        let seen = Observation { fresh_latest: Some(C.id()), witnesses, ..case.seen };
+        advance(&mut group, &seen, &mut LastWindow::Closed, |_| {});
+        Revision::of(group.stable)
+    };
+    assert_table(stable, &[
+        ("healthy", |_| {}, B),
+        ("witness fails its check", |c| c.witness().fails_check = true, A),
     ]);
 }

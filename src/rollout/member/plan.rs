@@ -172,11 +172,14 @@ impl Member {
         } else {
             self.current_health() == PriorHealth::Working
         };
+        // A program that has only just started with a signaled revision may be about to exit.
+        let awaits_result = self.local.start_result.is_none()
+            && old.is_some_and(|it| (it.revision, it.outcome) == (revision, Outcome::Signaled));
         let outcome = if self.disruption.is_broken_by_secret(facts) {
             Outcome::Broken
         } else if revision != attempt.revision() || !attempt.has_worked() {
             Outcome::Pending
-        } else if self.local.applied == Some(revision) {
+        } else if self.local.applied == Some(revision) && !awaits_result {
             Outcome::Applied
         } else {
             Outcome::Signaled

@@ -91,3 +91,37 @@ impl LastStart {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use kubesup_rollout::ConfigMapRevision;
+
+    use super::*;
+
+    const WINDOW: Duration = Duration::from_secs(10);
+
+    /// Runs programs that are healthy for these times, and returns whether the last one has failed its start.
+    fn fails(has_check: bool, runs: &[Option<Duration>]) -> bool {
+        let mut start = LastStart::default();
+        for healthy_for in runs {
+            start.begin(ConfigMapRevision::new([].into()).id());
+            if let Some(time) = healthy_for {
+                start.passed(has_check, WINDOW, Duration::ZERO);
+                start.passed(has_check, WINDOW, *time);
+            }
+            start.exited();
+        }
+        start.failed().is_some()
+    }
+
+    #[test]
+    fn start_fails_without_health_or_at_second_early_exit() {
+        let (brief, long) = (Some(WINDOW / 2), Some(WINDOW));
+        assert!(fails(true, &[None]));
+        assert!(fails(false, &[brief]));
+        assert!(!fails(true, &[brief]));
+        assert!(fails(true, &[brief, brief]));
+        assert!(!fails(true, &[brief, long, brief]));
+        assert!(!fails(false, &[long]));
+    }
+}

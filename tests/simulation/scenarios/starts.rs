@@ -4,7 +4,7 @@ use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use kubesup_rollout::Verdict;
 
 use crate::secs;
-use crate::world::Edit::{self, New, Newer, Old, ReloadOnly, Typo, Unhealthy, WrongPort};
+use crate::world::Edit::{self, Forged, New, Newer, Old, ReloadOnly, Typo, Unhealthy, WrongPort};
 use crate::world::{CHART, Change, ProbeTarget, Reload, SETUP, Setup, World};
 
 const LARGE: Setup = Setup {
@@ -215,4 +215,32 @@ fn outage_during_start_is_not_blamed_on_revision() {
     world.change(Change::Delete(0));
     world.assert_settles(Complete, New);
     assert!(!world.log.reasons().contains(&"RolloutCannotStart"));
+}
+
+#[test]
+fn start_that_is_about_to_fail_confirms_nothing() {
+    let (reload, probe_target) = (Reload::Signal, ProbeTarget::Program);
+    let mut world = reloaded(
+        Setup {
+            reload,
+            probe_target,
+            ..SINGLE
+        },
+        &[Typo],
+    );
+    world.change(Change::Exit(0));
+    world.advance(secs(30), |it| it.gate() == Complete);
+    assert_eq!(world.gate(), Failed);
+}
+
+#[test]
+fn running_container_replays_no_forged_revision() {
+    let mut world = reloaded(SETUP, &[]);
+    world.change(Change::Forge);
+    world.run(10);
+    world.change(Change::Edit(ReloadOnly));
+    world.within(200, |it| Edit::of(it.group().stable) == ReloadOnly);
+    world.change(Change::Exit(0));
+    world.run(20);
+    assert_eq!(world.log.selectors(Forged), [0; 0]);
 }

@@ -59,7 +59,8 @@ pub enum Guarantee {
     TrueSuccess,
     /// In the end, a new Pod starts although the latest edit prevents startup, and reports that in an Event.
     NewPodStarts,
-    /// If `/readyz` is its probe, that Pod becomes ready only with an edit that a running program has too.
+    /// If `/readyz` is its probe, that Pod becomes ready only with an edit that a running program has too. A holder of
+    /// the token can choose any content for a new Pod, so a forged edit is not covered.
     KeepsAccessRules,
     /// In the end, all Pods work if the latest edit is good.
     Recovers,
@@ -326,7 +327,8 @@ impl World {
         self.advance(self.setup.timeout, has_started);
         self.require(Guarantee::NewPodStarts, Some(index), has_started(self));
         if has_started(self) && self.setup.probe_target == ProbeTarget::Kubesup {
-            let is_like_peer = running.contains(&self.pods[index].loaded());
+            let loaded = self.pods[index].loaded();
+            let is_like_peer = running.contains(&loaded) || loaded == Some(Edit::Forged);
             self.require(Guarantee::KeepsAccessRules, Some(index), is_like_peer);
         }
     }
