@@ -254,6 +254,7 @@ impl Member {
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
             stable: self.group().map(|group| group.stable),
+            has_other_start: self.has_other_start(),
             before_edit: self.before_edit().cloned(),
             may_return: self.attempted().is_some_and(|it| self.can_return_from(it)),
             checks_often: phase == Some(RolloutPhase::Progressing)

@@ -101,6 +101,8 @@ pub struct Local {
     pub started_with: Option<ConfigMapRevisionId>,
     /// The result of that start, once it is a success.
     pub start_result: Option<StartResult>,
+    /// Whether a new Pod would also run an `install` hook that has not run with that revision.
+    pub is_start_partial: bool,
     /// The revision with which the last start has failed, until the next start begins.
     pub failed_start: Option<ConfigMapRevisionId>,
     /// The revision on disk, if its edit has changed neither a file nor the environment.
@@ -200,6 +202,8 @@ pub struct Grant {
     pub own_copy: Option<ConfigMapRevision>,
     /// The group's stable revision.
     pub stable: Option<ConfigMapRevisionId>,
+    /// Whether an exit can make the program start with another revision of the group, even without an own copy.
+    pub has_other_start: bool,
     /// The ConfigMaps before the attempted edit, if no member has accepted that edit and this container has no files yet.
     pub before_edit: Option<ConfigMapRevision>,
     /// Whether the cache must have the own copy instead of the revision on disk. In a group, the next container starts

@@ -381,6 +381,7 @@ impl Rollout {
             loaded: configuration.loaded(),
             started_with: configuration.last_start().revision(),
             start_result: configuration.last_start().result(),
+            is_start_partial: configuration.last_start().is_partial(),
             failed_start: configuration.last_start().failed(),
             without_effect: configuration.without_effect(),
             check: configuration.check_result(),

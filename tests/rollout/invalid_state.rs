@@ -75,7 +75,7 @@ fn unreleased_format_is_reported_and_reset_without_disturbance() {
     group.until(
         "the new stored copy",
         |group| group.object().binary_data.unwrap_or_default(),
-        |data| data.keys().eq([&key]),
+        |data| data.keys().eq(["history", &key]),
     );
     group.settle("Complete", "old");
     group.assert_undisturbed(0);

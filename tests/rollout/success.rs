@@ -166,8 +166,14 @@ fn new_pod_starts_after_edit_that_breaks_install_hook() {
     group.restart(0);
     group.expect_fallback();
     group.edit("new");
-    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    // Only a new Pod can show that the edit fixes the hook.
+    assert_outcome(&group.wait("3m"), 1, "No program has started with");
     group.add(2);
+    group.until(
+        "the start clears the failure",
+        Group::annotated_phase,
+        |it| it != "Failed",
+    );
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
 }
 
@@ -603,7 +609,7 @@ fn wait_fails_if_leader_exits_within_window() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn briefly_healthy_pod_falls_back_from_unconfirmed_edit() {
+fn briefly_healthy_pod_falls_back_from_stable_edit() {
     let mut group = Group::empty();
     group.annotations["kubesup.dev/files"] = json!("demo-config-2");
     group.annotations["kubesup.dev/stability-window"] = json!("8s");

@@ -163,6 +163,9 @@ impl Member {
             && self.group().is_some_and(|it| {
                 it.stage == Stage::Canary && it.target == revision && it.starts.needs_test(revision)
             });
+        if tests_start {
+            self.repeat_start(revision);
+        }
         // A reload may not undo the setting that keeps a new program from becoming healthy.
         let has_doubtful_start = self.history == ContainerHistory::New
             && self.group().is_some_and(|it| {

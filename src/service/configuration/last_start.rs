@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kubesup_rollout::{ConfigMapRevisionId, StartResult};
+use kubesup_settings::{Files, Hook};
 
 /// The last start of the program in this container.
 #[derive(Debug, Default)]
@@ -10,6 +11,9 @@ pub(crate) struct LastStart {
     state: State,
     /// Whether the previous process has exited before the end of its first stability window.
     has_exited_early: bool,
+    /// The `install` hook that has run in this container, and its files.
+    installed: Files,
+    is_partial: bool,
 }
 
 #[derive(Debug, Default)]
@@ -24,8 +28,27 @@ enum State {
     Failed(ConfigMapRevisionId),
 }
 
+/// Returns the files that only a Pod's first start reads.
+fn install_files(files: &Files) -> impl Iterator<Item = (&String, &String)> {
+    (files.iter())
+        .filter(|(path, _)| **path == Hook::Install.path() || path.starts_with("config_install/"))
+}
+
 impl LastStart {
-    pub(super) fn begin(&mut self, revision: ConfigMapRevisionId) {
+    /// Records that the `install` hook runs with these files.
+    pub(super) fn install(&mut self, files: &Files) {
+        let files = install_files(files).map(|(path, text)| (path.clone(), text.clone()));
+        self.installed = files.collect();
+    }
+
+    /// Returns whether a new Pod would run another `install` hook than this one did, which could fail.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.is_partial
+    }
+
+    pub(super) fn begin(&mut self, revision: ConfigMapRevisionId, files: &Files) {
+        self.is_partial =
+            files.contains_key(Hook::Install.path()) && install_files(files).ne(&self.installed);
         self.state = State::Running {
             revision,
             healthy_since: None,
@@ -104,7 +127,7 @@ mod tests {
     fn fails(has_check: bool, runs: &[Option<Duration>]) -> bool {
         let mut start = LastStart::default();
         for healthy_for in runs {
-            start.begin(ConfigMapRevision::new([].into()).id());
+            start.begin(ConfigMapRevision::new([].into()).id(), &Files::new());
             if let Some(time) = healthy_for {
                 start.passed(has_check, WINDOW, Duration::ZERO);
                 start.passed(has_check, WINDOW, *time);

@@ -23,12 +23,15 @@ impl Configuration {
         match command {
             Command::Restore => {
                 if let Some(revision) = delivered {
-                    self.last_start.begin(revision);
+                    self.last_start.begin(revision, &self.updater.files());
                 }
                 self.loads.has_reloaded_secrets = false;
                 self.current.set_drifted(Vec::new());
                 self.verifier.begin_loading();
             }
+            Command::Start {
+                job: Hook::Install, ..
+            } => self.last_start.install(&self.updater.files()),
             Command::Start {
                 job: Hook::Reconfigure | Hook::FileUpdated,
                 ..

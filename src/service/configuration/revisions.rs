@@ -154,6 +154,11 @@ impl Revisions {
         self.grant.as_ref()?.stable
     }
 
+    /// See [`Grant::has_other_start`].
+    pub(crate) fn has_other_start(&self) -> bool {
+        self.grant.as_ref().is_some_and(|it| it.has_other_start)
+    }
+
     pub(crate) fn replay(&self) -> ReplayPhase {
         self.grant
             .as_ref()

@@ -300,14 +300,9 @@ impl Configuration {
         // If the member keeps the ConfigMaps after the first exit, no rollback follows the next one either.
         let can_roll_back = (self.revisions.may_return() && !self.verifier.has_exited())
             || self.replay() == ReplayPhase::Replaying;
-        // A new Pod has no own copy to roll back to.
-        let attempted = self.revisions.attempt().map(|it| it.config_maps.id());
-        let is_unstable = self
-            .revisions
-            .stable()
-            .is_some_and(|it| Some(it) != attempted);
+        let has_other_start = self.revisions.has_other_start() && !self.verifier.has_exited();
         Verification {
-            has_fallback: can_roll_back || (is_unstable && !self.verifier.has_exited()),
+            has_fallback: can_roll_back || has_other_start,
             checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
             can_roll_back,
             needs_restart: self

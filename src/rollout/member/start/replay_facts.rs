@@ -118,6 +118,15 @@ impl Member {
         group.starts.last != Some(revision) && (has_been_stable || is_start_test) && !is_release
     }
 
+    /// See [`Grant::has_other_start`](crate::Grant::has_other_start).
+    pub(in crate::member) fn has_other_start(&self) -> bool {
+        let (local, attempted) = (&self.reported, self.attempted());
+        let is_starting =
+            local.started_with == attempted && local.start_result != Some(StartResult::Lasted);
+        self.group().is_some_and(|it| Some(it.stable) != attempted)
+            || (is_starting && attempted.is_some_and(|it| self.may_fall_back_from(it)))
+    }
+
     /// Returns the request for the predecessors of the attempted revision, if the replay waits for them.
     pub(in crate::member) fn history_read(&self) -> Option<Request> {
         if !self.replay.awaits_history() {
@@ -131,9 +140,15 @@ impl Member {
 
     /// Keeps a new result of the running program's start. `next` is about to replace the last report.
     pub(in crate::member) fn track_start(&mut self, next: &Local) {
-        let start = |local: &Local| local.started_with.zip(local.start_result.clone());
-        if start(next) != start(&self.reported) && next.started_with == self.attempted() {
-            self.unreported_start = start(next).or(self.unreported_start.take());
+        if start_of(next) != start_of(&self.reported) && next.started_with == self.attempted() {
+            self.unreported_start = start_of(next).or(self.unreported_start.take());
+        }
+    }
+
+    /// Reports the result again if the program has already started with the revision that it must test.
+    pub(in crate::member) fn repeat_start(&mut self, revision: ConfigMapRevisionId) {
+        if let Some(start) = start_of(&self.reported).filter(|it| it.0 == revision) {
+            self.unreported_start = Some(start);
         }
     }
 
@@ -191,6 +206,14 @@ impl Member {
             self.unreported_start = None;
         }
     }
+}
+
+/// Returns the running program's successful start, if it shows that a new Pod can start too.
+fn start_of(local: &Local) -> Option<(ConfigMapRevisionId, StartResult)> {
+    if local.is_start_partial {
+        return None;
+    }
+    local.started_with.zip(local.start_result.clone())
 }
 
 fn granted_progress<'a>(local: &'a Local, granted: &AttemptSpec) -> Option<&'a AttemptProgress> {
