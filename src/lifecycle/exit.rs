@@ -23,6 +23,8 @@ pub struct ExitCause {
     pub out_of_memory: Option<OutOfMemory>,
     /// Whether the job was not started, because another process has damaged the container. kubesup then exits.
     pub needs_new_container: bool,
+    /// Whether an HTTP health check has failed because the program responded with an error status.
+    pub is_error_response: bool,
 }
 
 /// The exit status if the program exists, but cannot be started.

@@ -1,9 +1,12 @@
 //! Schedules health checks and interprets their results.
 
+mod reload_checks;
+
 use std::time::Duration;
 
 use kubesup_election::ProgramHealth;
 
+use self::reload_checks::ReloadChecks;
 use super::CheckKind;
 use super::restart::Jitter;
 use super::status::{Condition, Health, Starting};
@@ -48,10 +51,41 @@ pub(super) struct HealthChecks {
     splayed: bool,
     /// Whether the running check may have started before a change.
     outdated: bool,
-    /// The number of consecutive failures.
+    /// The number of consecutive failures, which a verification counts.
     failures: u32,
+    paced: PacedFailures,
     /// When the first of the consecutive failures that count toward a restart occurred.
     failing_since: Option<Duration>,
+    pub(super) after_reload: ReloadChecks,
+}
+
+/// The consecutive failures that would have occurred without the faster checks of a stability window.
+///
+/// Only these count for readiness, leadership and `on-health-failure`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct PacedFailures {
+    count: u32,
+    /// When the next check would begin outside a window.
+    next: Option<Duration>,
+}
+
+impl PacedFailures {
+    /// Counts a failed check, unless it began early.
+    fn record(&mut self, began: Duration, now: Duration, interval: Duration) {
+        let due = self.next.unwrap_or(began);
+        if due <= began {
+            self.count = self.count.saturating_add(1);
+            self.next = Some(due + now.saturating_sub(began) + interval.min(RETRY_INTERVAL));
+        }
+    }
+}
+
+/// The settings that determine the effect of a failed check.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tolerance {
+    pub(super) kind: CheckKind,
+    pub(super) threshold: u32,
+    pub(super) interval: Duration,
 }
 
 /// The outcome of a check.
@@ -72,28 +106,30 @@ impl HealthChecks {
         }
     }
 
-    /// Records a result and returns the health to report. `shown` is the previously reported health.
+    /// Records the result of a check that ran from `began` until `now`, and returns the health to report. `shown` is
+    /// the previously reported health.
     pub(super) fn record(
         &mut self,
+        began: Duration,
         now: Duration,
         result: Health,
         shown: Health,
-        kind: CheckKind,
-        threshold: u32,
+        tolerance: Tolerance,
     ) -> Health {
         if result.is_passing() {
             (self.failures, self.is_passing) = (0, Some(true));
-            self.failing_since = None;
+            (self.paced, self.failing_since) = (PacedFailures::default(), None);
             return result;
         }
         self.is_passing = self.is_passing.map(|_| false);
         self.failing_since.get_or_insert(now);
         if now >= self.due {
             self.failures = self.failures.saturating_add(1);
+            self.paced.record(began, now, tolerance.interval);
         }
-        match (kind, shown) {
+        match (tolerance.kind, shown) {
             (CheckKind::Hook, _) => result,
-            _ if self.failures >= threshold => Health::Critical,
+            _ if self.paced.count >= tolerance.threshold => Health::Critical,
             (CheckKind::Setting, Health::Ok | Health::Warning) => Health::Warning,
             // The program has not been healthy yet.
             (CheckKind::Setting, shown) => shown,
@@ -127,7 +163,7 @@ impl HealthChecks {
     /// Returns the progress toward the first passed check, or `None` after that check.
     pub(super) fn starting(&self, threshold: u32) -> Option<Starting> {
         match self.condition() {
-            Condition::Starting if self.failures < threshold => Some(Starting::BelowThreshold),
+            Condition::Starting if self.paced.count < threshold => Some(Starting::BelowThreshold),
             Condition::Starting => Some(Starting::AtThreshold),
             Condition::Healthy | Condition::Failing(_) => None,
         }
@@ -141,7 +177,8 @@ impl HealthChecks {
     /// Returns whether a program that has passed a check has since failed often and long enough for a restart.
     pub(super) fn needs_restart(&self, now: Duration, threshold: u32) -> bool {
         let deadline = self.failing_since.map(|since| since + RESTART_AFTER);
-        matches!(self.condition(), Condition::Failing(failures) if failures >= threshold)
+        matches!(self.condition(), Condition::Failing(_))
+            && self.paced.count >= threshold
             && deadline.is_some_and(|at| at <= now)
     }
 
@@ -152,7 +189,7 @@ impl HealthChecks {
             Condition::Starting if self.failures == 0 => ProgramHealth::Unchecked,
             condition => ProgramHealth::Failing {
                 is_starting: condition == Condition::Starting,
-                is_at_threshold: self.failures >= threshold.max(2),
+                is_at_threshold: self.paced.count >= threshold.max(2),
             },
         }
     }
@@ -213,6 +250,19 @@ impl HealthChecks {
             self.extra_checks += 1;
             Some(self.due.min(now + extra_delay.min(limit)))
         };
+        self.schedule_quick_check(now);
+    }
+
+    /// Begins the quick checks that follow the canary's reload.
+    pub(super) fn check_reload(&mut self, now: Duration) {
+        self.after_reload.begin(now);
+        self.schedule_quick_check(now);
+    }
+
+    fn schedule_quick_check(&mut self, now: Duration) {
+        if let Some(quick) = self.after_reload.next(now) {
+            self.next = self.next.map(|next| next.min(quick));
+        }
     }
 
     /// Delays the next check until at least this time.
@@ -270,13 +320,22 @@ mod tests {
         );
     }
 
+    fn tolerance(kind: CheckKind, threshold: u32) -> Tolerance {
+        Tolerance {
+            kind,
+            threshold,
+            interval: Duration::from_secs(10),
+        }
+    }
+
     /// Returns the reported health after each result.
     fn shown(kind: CheckKind, threshold: u32, results: &[Health]) -> Vec<Health> {
         let mut checks = HealthChecks::default();
         let mut shown = Health::Unknown;
         let mut all = Vec::new();
-        for result in results {
-            shown = checks.record(Duration::ZERO, *result, shown, kind, threshold);
+        for (index, result) in (0..).zip(results) {
+            let now = RETRY_INTERVAL * index;
+            shown = checks.record(now, now, *result, shown, tolerance(kind, threshold));
             all.push(shown);
         }
         all
@@ -320,7 +379,7 @@ mod tests {
         let mut jitter = Jitter::new(5);
         let mut checks = HealthChecks::begin(Duration::ZERO);
         let mut after = |now, result, interval| {
-            checks.record(now, result, result, CheckKind::Hook, 1);
+            checks.record(now, now, result, result, tolerance(CheckKind::Hook, 1));
             checks.schedule(now, quick(result), interval, &mut jitter);
             checks.next.expect("next check").saturating_sub(now)
         };
@@ -384,8 +443,9 @@ mod tests {
         let mut checks = HealthChecks::begin(Duration::ZERO);
         let mut jitter = Jitter::new(5);
         let mut check = |now: u64, result| {
-            let shown = checks.record(seconds(now), result, Unknown, CheckKind::Setting, 2);
-            checks.schedule(seconds(now), quick(result), seconds(30), &mut jitter);
+            let now = seconds(now);
+            let shown = checks.record(now, now, result, Unknown, tolerance(CheckKind::Setting, 2));
+            checks.schedule(now, quick(result), seconds(30), &mut jitter);
             (shown, checks.failures())
         };
         assert_eq!(check(0, Critical), (Unknown, 1));

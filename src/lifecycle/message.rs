@@ -225,6 +225,8 @@ pub enum CleanupScope {
 pub struct Verification {
     /// Whether health checks run at the short interval of the stability window.
     pub checks_often: bool,
+    /// Whether the next reload is the group's first test of an edit, so that quick health checks follow it.
+    pub is_canary: bool,
     /// Whether a rollback can follow a failure. Such a failure does not use the restart budget.
     pub can_roll_back: bool,
     /// Whether an exit can make the member choose other ConfigMaps: those of a rollback, or the group's stable revision.

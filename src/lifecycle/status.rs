@@ -145,7 +145,8 @@ pub enum Condition {
     Starting,
     /// The last health check passed, or the main process is running without a health check.
     Healthy,
-    /// The program was healthy, but the last check failed. This many consecutive failures count toward the threshold.
+    /// The program was healthy, but the last check failed. This many consecutive failures count against a change.
+    /// During a stability window, they reach the threshold before the program becomes unready.
     Failing(u32),
 }
 

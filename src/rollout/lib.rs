@@ -51,7 +51,7 @@
 //!    the edit, but then every member returns with a slot. If bad health is the only symptom, a member other than the
 //!    canary needs a slot to restart for its return, unless it is still down one window after another member has
 //!    recovered. In a group that elects a leader, the return of a follower waits for available members only for
-//!    `rollout-timeout`.
+//!    `rollout-timeout`. If the reload of a return fails, an unhealthy program restarts.
 //!    An error of the Pod, such as a full disk, fails nothing. `member/fault.rs` postpones the edit on that member.
 //! 7. **A failure is not final.** The edit gets another canary after each change of the Pod template, once the new
 //!    Pods are available. If only its reload was refused, those Pods start with it. An edit that was rejected or

@@ -65,7 +65,7 @@ use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event,
     Failure, Grant, Group, Handover, Input, Local, MemberConfig, MemberHealth, Output, Owner,
     Problem, Promotion, ReplayPhase, Response, Role, RolloutError, RolloutPhase, Row, Scope,
-    SecretProgress, StartResult, Summary, TemplateId, Update, Workload,
+    SecretProgress, Stage, StartResult, Summary, TemplateId, Update, Workload,
 };
 
 /// How long the previous program stops before the member records that in its row.
@@ -260,6 +260,8 @@ impl Member {
             checks_often: phase == Some(RolloutPhase::Progressing)
                 || self.disruption.holds_slot()
                 || is_new_leader,
+            is_canary: self.can_fail_target()
+                && (self.group()).is_some_and(|it| it.stage == Stage::Canary && self.is_canary(it)),
             forbids_peers: self.is_large() && self.exceeds_limit(),
         }
     }

@@ -213,6 +213,8 @@ pub struct Grant {
     pub may_return: bool,
     /// Whether health checks must run often, because the rollout is incomplete or waits for this member.
     pub checks_often: bool,
+    /// Whether this member is the first to try the edit, and its program worked before.
+    pub is_canary: bool,
     /// Whether the service must reject an edit that needs its peers, because the group has too many.
     pub forbids_peers: bool,
 }
@@ -295,7 +297,7 @@ pub struct AttemptSpec {
     /// Whether the program must restart if its reload reports no result, because it never worked with the previous
     /// revision and may not handle signals yet.
     pub prefers_restart: bool,
-    /// Whether the program must restart, unless it has started with this revision.
+    /// Whether the program must restart, unless it has had only this revision since its start.
     pub needs_start: bool,
     /// Whether the content comes from the state object, and not from the ConfigMaps.
     pub is_stored: bool,

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::exit::OutOfMemory;
-use kubesup_lifecycle::status::{Health, Status, health_line};
-use kubesup_lifecycle::{ExitCause, Notice, ReloadError};
+use kubesup_lifecycle::status::{Condition, Health, health_line};
+use kubesup_lifecycle::{ExitCause, Lifecycle, Notice, ReloadError};
 use kubesup_render::error::ConfigErrors;
 use kubesup_render::template::context::missing_port::MissingPort;
 use kubesup_settings::{printable, truncate};
@@ -246,9 +246,14 @@ impl RevisionError {
     }
 
     /// Returns the error for the last health check.
-    pub(crate) fn unhealthy(status: &Status) -> RevisionError {
+    pub(crate) fn unhealthy(program: &Lifecycle) -> RevisionError {
+        let status = program.status();
         RevisionError::Unhealthy {
-            health: status.health,
+            health: match (program.condition(), status.health) {
+                // The check has failed, although the Pod is still ready.
+                (Condition::Failing(_), Health::Warning) => Health::Critical,
+                (_, health) => health,
+            },
             reason: status.health_reason.clone(),
         }
     }

@@ -12,9 +12,9 @@ use std::time::Duration;
 use kubesup_lifecycle::debounce::Debouncer;
 use kubesup_lifecycle::status::{Condition, Phase};
 use kubesup_rollout::{
-    self as protocol, AttemptProgress, Cause, ConfigMapRevisionId, ErrorKind, Grant, Handover,
-    Local, Member, MemberConfig, MemberHealth, Owner, PodId, Request, Response, RolloutError,
-    RolloutWatchUpdate, Scope, TemplateHash, WorkloadRef,
+    self as protocol, AttemptProgress, AttemptSpec, Cause, ConfigMapRevisionId, ErrorKind, Grant,
+    Handover, Local, Member, MemberConfig, MemberHealth, Owner, PodId, Request, Response,
+    RolloutError, RolloutWatchUpdate, Scope, TemplateHash, WorkloadRef,
 };
 use kubesup_settings::private;
 use kubesup_state::{ClusterState, Members, References, StateAccess, WatchError, WatchErrorKind};
@@ -436,7 +436,9 @@ impl Rollout {
             return None;
         }
         let previous = std::mem::replace(&mut self.grant, grant.clone()).attempt;
-        if previous != grant.attempt {
+        // An attempt that turns out to need a restart is still the same attempt.
+        let identify = |it: &AttemptSpec| (it.number, it.config_maps.id());
+        if previous.as_ref().map(identify) != grant.attempt.as_ref().map(identify) {
             self.failure = None;
             if let (Some(previous), Some(Report::Error(error))) = (previous, report) {
                 self.failure = Some((previous.config_maps.id(), error));

@@ -124,7 +124,7 @@ mod tests {
             cause: ExitCause {
                 signal: Some(9),
                 out_of_memory: Some(memory),
-                needs_new_container: false,
+                ..ExitCause::default()
             },
             ..ended(Hook::Run, 137)
         };

@@ -3,6 +3,7 @@
 mod binds;
 mod check_hook;
 mod confirmation;
+mod failed_rollback;
 mod failover;
 mod health_restart;
 mod jitter;

@@ -234,11 +234,14 @@ impl Jobs {
             JobEnd::Builtin(result) => {
                 self.builtins.remove(&job);
                 let code = result.as_ref().map_or(KILLED, |result| result.code);
+                let cause = ExitCause {
+                    is_error_response: result.as_ref().is_some_and(|it| it.is_error_response),
+                    ..ExitCause::default()
+                };
                 let output = result
                     .and_then(|result| result.reason)
                     .into_iter()
                     .collect();
-                let cause = ExitCause::default();
                 return Event::Ended {
                     job,
                     code,
@@ -318,7 +321,7 @@ impl Jobs {
                 kills: killed.kills,
                 limit: killed.limit,
             }),
-            needs_new_container: false,
+            ..ExitCause::default()
         }
     }
 

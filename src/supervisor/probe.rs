@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use http::{HeaderMap, Method, header};
+use http::{HeaderMap, Method, StatusCode, header};
 use kubesup_os::http_client::{self, Response};
 use kubesup_settings::supervision::{Host, Url};
 use kubesup_settings::{HealthCheck, private};
@@ -31,6 +31,19 @@ pub(super) struct ProbeResult {
     pub(super) code: i32,
     /// The cause of a failure.
     pub(super) reason: Option<String>,
+    /// Whether the program has responded to a health check with an error status.
+    pub(super) is_error_response: bool,
+}
+
+/// A response that fails an HTTP check.
+#[derive(Debug, thiserror::Error)]
+#[error("status {0}")]
+struct ErrorStatus(StatusCode);
+
+/// Returns whether the program has responded with an error. Quick checks can themselves exceed a rate limit.
+fn is_error_response(error: &io::Error) -> bool {
+    let status = error.get_ref().and_then(|it| it.downcast_ref());
+    status.is_some_and(|ErrorStatus(status)| *status != StatusCode::TOO_MANY_REQUESTS)
 }
 
 /// Returns a future that runs the configured health check, or `None` for an `exec` check. The lifecycle enforces the
@@ -74,6 +87,7 @@ pub(super) fn probe(
             Ok(()) => ProbeResult {
                 code: OK,
                 reason: None,
+                is_error_response: false,
             },
             Err(error) => {
                 debug!(%error, "health check failed");
@@ -84,6 +98,7 @@ pub(super) fn probe(
                 ProbeResult {
                     code: CRITICAL,
                     reason: Some(format!("{target}: {error}{suggestion}")),
+                    is_error_response: is_error_response(&error),
                 }
             }
         }
@@ -139,7 +154,7 @@ async fn get(mut url: Url) -> io::Result<()> {
             return Ok(());
         }
         if !status.is_redirection() {
-            return Err(io::Error::other(format!("status {status}")));
+            return Err(io::Error::other(ErrorStatus(status)));
         }
         match redirect_target(&url, address, &headers) {
             Some(next) => url = next,
@@ -218,6 +233,10 @@ mod tests {
 
     /// Probes a server that sends this response once, and returns the exit status.
     async fn checked(reply: &'static str, check: impl Fn(u16) -> String) -> i32 {
+        probed(reply, check).await.code
+    }
+
+    async fn probed(reply: &'static str, check: impl Fn(u16) -> String) -> ProbeResult {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let check = HealthCheck::parse(&check(port)).expect("a check");
@@ -229,8 +248,22 @@ mod tests {
             std::future::pending::<()>().await;
         };
         tokio::select! {
-            outcome = probe(&check, None).expect("a probe") => outcome.code,
-            () = serve => CRITICAL,
+            outcome = probe(&check, None).expect("a probe") => outcome,
+            () = serve => unreachable!("the connection stays open"),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_error_status_is_error_response() {
+        for (reply, expected) in [
+            ("HTTP/1.1 200 OK\r\n\r\n", false),
+            ("HTTP/1.1 404 Not Found\r\n\r\n", true),
+            ("HTTP/1.1 429 Too Many Requests\r\n\r\n", false),
+            ("HTTP/1.1 503 Busy\r\n\r\n", true),
+            ("garbage\r\n\r\n", false),
+        ] {
+            let result = probed(reply, |port| format!("http://127.0.0.1:{port}/")).await;
+            assert_eq!(result.is_error_response, expected, "{reply}");
         }
     }
 

@@ -5,6 +5,7 @@ mod effect;
 mod failures;
 mod format;
 mod group;
+mod health;
 mod ignored_check;
 mod invalid_state;
 mod large;

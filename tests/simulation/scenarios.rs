@@ -6,6 +6,7 @@ mod charts;
 mod faults;
 mod gate;
 mod groups;
+mod health;
 mod large;
 mod leaders;
 mod pod_faults;

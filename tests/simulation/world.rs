@@ -122,6 +122,11 @@ impl Setup {
         self.has_check && !self.has_check_hook()
     }
 
+    fn has_http_check(self) -> bool {
+        let mut annotations = self.annotations.iter();
+        annotations.any(|(key, value)| *key == "health-check" && value.starts_with("http"))
+    }
+
     /// Returns the duration of two consecutive updates, of which one checks two roles.
     fn update_time(self) -> Duration {
         self.check_time * 3 + self.write_time * 4

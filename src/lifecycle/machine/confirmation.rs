@@ -107,6 +107,10 @@ impl Lifecycle {
             self.reconfigure.quiet_until = Some(now.mono + SIGNAL_BURST);
             return self.reloaded(reload, now, commands);
         }
+        // A new worker serves requests for a second before it counts as evidence.
+        if self.confirmation(reload.hook) == Some(&Confirmation::Workers) {
+            self.check_reload(now);
+        }
         let until = reload.since + self.policy.settings.reconfigure_timeout;
         reload.step = ReloadStep::Confirming { until };
         self.reconfigure.running = Some(reload);
@@ -135,7 +139,7 @@ impl Lifecycle {
         let (reload, until) = self.confirming()?;
         Some(if !self.is_superseded(reload) {
             until
-        } else if self.is_urgent || self.watches_files() {
+        } else if self.is_urgent || self.watches_files() || self.is_harmed_by_reload() {
             Duration::ZERO
         } else {
             // The next reload is held until then, unless the confirmation arrives first.

@@ -63,6 +63,14 @@ impl Lifecycle {
         if self.reconfigure.retry_at.is_some() {
             return;
         }
+        if self.is_harmed_by_reload() {
+            // The program has not refused the previous files, so it must confirm these.
+            self.reconfigure.incomplete = None;
+            self.reconfigure.quiet_until = None;
+        }
+        if let Some(process) = &mut self.process {
+            process.checks.after_reload.prepare();
+        }
         self.reconfigure.running = Some(RunningReload {
             changed: self.loaded.changed_for(hook, &files),
             overwritten: action::PathSet::new(),
@@ -139,7 +147,13 @@ impl Lifecycle {
             SIGNAL_HOLD_WITHOUT_CHECK
         };
         let startup = (!self.reconfigure.was_healthy).then_some(main.since + hold);
-        let until = startup.max(self.reconfigure.quiet_until)?;
+        // A program that keeps responding with the errors of its last reload has finished that reload.
+        let quiet_until = if self.is_harmed_by_reload() {
+            None
+        } else {
+            self.reconfigure.quiet_until
+        };
+        let until = startup.max(quiet_until)?;
         (self.can_be_held(hook) && now.mono < until).then_some(until)
     }
 
@@ -241,6 +255,9 @@ impl Lifecycle {
         self.loaded.mark_unknown(reload.overwritten);
         // As in Habitat, check the health immediately after a change.
         self.check_after_change(now);
+        if !signaled {
+            self.check_reload(now);
+        }
         self.reconcile(now, commands);
     }
 

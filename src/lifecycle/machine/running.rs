@@ -6,7 +6,7 @@ use kubesup_election::Progress;
 use kubesup_settings::{OnHealthFailure, Topology};
 
 use super::super::decision::{DecisionCause, DecisionState};
-use super::super::health::{self, Checked, HealthChecks};
+use super::super::health::{self, Checked, HealthChecks, Tolerance};
 use super::super::restart::{SPAWN_RETRY_DELAY, hook_backoff};
 use super::super::status::{Health, TerminationReason};
 use super::super::{CheckKind, Command, Files, Hook, Notice, Now, ReconfigureKind};
@@ -160,14 +160,22 @@ impl Lifecycle {
         };
         let result = health::meaning(kind, (!ended.killed).then_some(code));
         let threshold = self.policy.settings.health_check_threshold;
-        let shown = checks.record(now.mono, result, self.health, kind, threshold);
+        let interval = self.policy.settings.health_check_interval;
+        let tolerance = Tolerance {
+            kind,
+            threshold,
+            interval,
+        };
+        let shown = checks.record(ended.since, now.mono, result, self.health, tolerance);
+        let is_error_response = end.cause.is_error_response;
+        (checks.after_reload).record(is_error_response, threshold, now.mono);
         checks.schedule(
             now.mono,
             Checked {
                 result,
                 is_verifying: self.verification.checks_often,
             },
-            self.policy.settings.health_check_interval,
+            interval,
             &mut self.jitter,
         );
         if ended.never_started(code) {

@@ -13,6 +13,7 @@ mod planned_restart;
 mod properties;
 mod reading;
 mod reload;
+mod reload_checks;
 mod shutdown;
 mod starting;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kubesup_election::ProgramHealth;
-use kubesup_settings::Hook;
+use kubesup_settings::{HealthCheck, Hook};
 
 use super::super::{Command, Now, Verification};
 use super::Lifecycle;
@@ -61,6 +61,26 @@ impl Lifecycle {
     pub fn has_passed_check_since(&self, since: Duration) -> bool {
         let process = self.process.as_ref();
         process.is_some_and(|it| it.checks.passed_since >= Some(since) || !self.has_check())
+    }
+
+    /// Returns whether the program has responded with HTTP errors since just after the canary's last reload.
+    pub fn is_harmed_by_reload(&self) -> bool {
+        let process = self.process.as_ref();
+        process.is_some_and(|it| it.checks.after_reload.has_found_harm())
+    }
+
+    /// Begins the quick checks if the program is the canary, and has an HTTP health check.
+    pub(super) fn check_reload(&mut self, now: Now) {
+        let is_http = matches!(
+            self.policy.settings.health_check,
+            Some(HealthCheck::Http(_))
+        );
+        if is_http
+            && self.verification.is_canary
+            && let Some(process) = &mut self.process
+        {
+            process.checks.check_reload(now.mono);
+        }
     }
 
     /// Runs a health check as soon as possible, unless one has just begun or the program is still starting.

@@ -243,7 +243,7 @@ fn oom_kill_is_reported_with_limit() {
                 kills: 1,
                 limit: Some(64 << 20),
             }),
-            needs_new_container: false,
+            ..ExitCause::default()
         },
         output: vec![],
     });

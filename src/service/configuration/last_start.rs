@@ -22,6 +22,8 @@ enum State {
     Down,
     Running {
         revision: ConfigMapRevisionId,
+        /// Whether the process may have loaded other ConfigMaps since.
+        has_reloaded_other: bool,
         healthy_since: Option<Duration>,
         result: Option<StartResult>,
     },
@@ -51,9 +53,34 @@ impl LastStart {
             files.contains_key(Hook::Install.path()) && install_files(files).ne(&self.installed);
         self.state = State::Running {
             revision,
+            has_reloaded_other: false,
             healthy_since: None,
             result: None,
         };
+    }
+
+    /// Records that a reload of these ConfigMaps has begun.
+    pub(super) fn begin_reload(&mut self, reloaded: ConfigMapRevisionId) {
+        if let State::Running {
+            revision,
+            has_reloaded_other,
+            ..
+        } = &mut self.state
+        {
+            *has_reloaded_other |= *revision != reloaded;
+        }
+    }
+
+    /// Returns whether the running program has started with other ConfigMaps than these, or may have reloaded others.
+    pub(super) fn has_had_other_than(&self, wanted: ConfigMapRevisionId) -> bool {
+        match self.state {
+            State::Running {
+                revision,
+                has_reloaded_other,
+                ..
+            } => revision != wanted || has_reloaded_other,
+            State::Down | State::Failed(_) => false,
+        }
     }
 
     /// Records that the program is healthy. Without a health check, only the end of the `window` shows a success.

@@ -387,12 +387,12 @@ impl Configuration {
             && !self.loaded.as_ref().is_some_and(is_attempted)
     }
 
-    /// Returns whether the rollout needs a start with an update's ConfigMaps, and the program has started with others.
+    /// Returns whether the rollout needs a start with an update's ConfigMaps, and the program has had others.
     pub(super) fn needs_start(&self, update: &DiskUpdate) -> bool {
-        let started_with = self.last_start.revision();
+        let revision = update.revision.config_maps.id();
         self.revisions.attempt().is_some_and(|it| it.needs_start)
             && self.revisions.is_attempted(&update.revision)
-            && started_with.is_some_and(|it| it != update.revision.config_maps.id())
+            && self.last_start.has_had_other_than(revision)
     }
 
     /// Handles the result of a write.

@@ -39,6 +39,9 @@ impl Configuration {
                 let [loaded, next] = [&self.loaded, &self.delivered]
                     .map(|it| it.as_ref().map(|it| it.revision.secrets));
                 self.loads.has_reloaded_secrets |= loaded != next;
+                if let Some(revision) = delivered {
+                    self.last_start.begin_reload(revision);
+                }
                 self.verifier.begin_loading();
             }
             // Without a health check, only the probe can show that the new process works.
@@ -51,6 +54,7 @@ impl Configuration {
             Command::Notify(Notice::ReconfigureFailed { error, .. }) => {
                 self.verifier.reload_failed(error);
             }
+            Command::Notify(Notice::RestartDue { .. }) => self.verifier.restart_due(),
             Command::Notify(
                 notice @ (Notice::Failed { .. }
                 | Notice::FailedToStart { .. }

@@ -175,6 +175,11 @@ impl Revisions {
         self.grant.as_ref().is_some_and(|it| it.checks_often)
     }
 
+    /// See [`Grant::is_canary`].
+    pub(crate) fn is_canary(&self) -> bool {
+        self.grant.as_ref().is_some_and(|it| it.is_canary)
+    }
+
     /// Returns whether the latest revision has Secrets that the rollout has not admitted.
     pub(crate) fn holds_secrets(&self) -> bool {
         self.holds_secrets

@@ -304,6 +304,7 @@ impl Configuration {
         Verification {
             has_fallback: can_roll_back || has_other_start,
             checks_often: (!is_decided && !is_frozen) || self.revisions.checks_often(),
+            is_canary: self.revisions.is_canary() && self.verifier.awaits_health(),
             can_roll_back,
             needs_restart: self
                 .delivered

@@ -205,7 +205,7 @@ impl Verifier {
     }
 
     /// Returns whether the attempt has yet to pass a health check.
-    fn awaits_health(&self) -> bool {
+    pub(crate) fn awaits_health(&self) -> bool {
         self.milestone()
             .is_some_and(|it| it < ProgramMilestone::Healthy)
     }
@@ -265,9 +265,15 @@ impl Verifier {
         self.reload_failures = Some((earlier.saturating_add(1), error.clone()));
     }
 
+    /// Records that a restart replaces the reload, whose failures then say nothing about the result.
+    pub(crate) fn restart_due(&mut self) {
+        self.reload_failures = None;
+    }
+
     /// Advances the verification.
     pub(crate) fn step(&mut self, input: VerifierInput<'_>, now: Duration) {
-        let is_unhealthy = self.observe_health(input, now);
+        let is_harmed = self.has_begun_loading && input.program.is_harmed_by_reload();
+        let is_unhealthy = self.observe_health(input, now) || is_harmed;
         let is_healthy = input.condition == Condition::Healthy && self.loaded.is_some();
         // The last result can precede the change, which is not enough to let the next member follow.
         let has_passed = is_healthy
@@ -309,7 +315,7 @@ impl Verifier {
             .deadline
             .is_some_and(|at| at <= now || is_overdue);
         self.health_error = if (is_unhealthy && is_written) || has_warned_too_long {
-            Some(RevisionError::unhealthy(&input.program.status()))
+            Some(RevisionError::unhealthy(input.program))
         } else {
             is_overdue.then_some(RevisionError::Timeout(input.timeout))
         };

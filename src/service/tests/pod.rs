@@ -104,6 +104,8 @@ pub struct Pod {
     pub crashes_with: Option<String>,
     /// A greeting with which the program can start, but which it silently ignores in a reload.
     pub refuses_reload: Option<String>,
+    /// A greeting that makes the `reconfigure` hook fail once the program has loaded it.
+    pub disables_reload: Option<String>,
     /// When the program last accepted a reload.
     reloaded_at: Option<Duration>,
     /// Whether the program reloads its files on its own.
@@ -144,6 +146,7 @@ impl Pod {
             outage: None,
             crashes_with: None,
             refuses_reload: None,
+            disables_reload: None,
             reloaded_at: None,
             watches_files: false,
             loaded: None,
@@ -314,7 +317,10 @@ impl Pod {
         if is_running(self, Hook::Run) && (is_stopped || exits) {
             self.simulator.end(Hook::Run, i32::from(!is_stopped));
         } else if is_running(self, Hook::Reconfigure) {
-            let disk = self.disk().filter(|disk| !disk.is(Edit::Unloadable));
+            let can_reload = self.disables_reload.as_deref() != Some(self.running());
+            let disk = self
+                .disk()
+                .filter(|disk| can_reload && !disk.is(Edit::Unloadable));
             let code = i32::from(disk.is_none());
             self.reload(disk);
             self.simulator.end(Hook::Reconfigure, code);

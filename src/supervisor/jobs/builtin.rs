@@ -110,6 +110,7 @@ fn to_probe_result(result: Result<(), String>) -> ProbeResult {
     ProbeResult {
         code: i32::from(result.is_err()),
         reason: result.err(),
+        is_error_response: false,
     }
 }
 

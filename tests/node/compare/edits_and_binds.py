@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # Node requirements: prometheus kubesup nginx haproxy nats redis stock/nginx helm
-"""Runs each scenario of scenarios.py, project_scenarios.py and project_file_scenarios.py with and without kubesup.
+"""Runs each scenario of scenarios.py and the project_*scenarios.py files with and without kubesup.
 Runs each scenario of bind_scenarios.py and bind_edit_scenarios.py once, with requests to a Service and through two
 proxies that bind it.
 
@@ -24,6 +24,7 @@ from pathlib import Path
 import bind_edit_scenarios  # noqa: F401 (the import registers the scenarios)
 import bind_scenarios  # noqa: F401 (the import registers the scenarios)
 import project_file_scenarios  # noqa: F401 (the import registers the scenarios)
+import project_health_scenarios  # noqa: F401 (the import registers the scenarios)
 import project_scenarios  # noqa: F401 (the import registers the scenarios)
 import scenarios  # noqa: F401 (the import registers the scenarios)
 from base_trial import prepare_node

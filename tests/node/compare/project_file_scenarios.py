@@ -18,6 +18,7 @@ STABILITY_WINDOW = 10
 HARM_SECONDS = 15
 # The time to watch an alternative after a bad edit. kubesup would have rolled the edit back by then.
 OBSERVATION_SECONDS = 2 * HARM_SECONDS
+HARMFUL = "return 503"
 TYPO_ERROR = f'unknown directive "{TYPO}"'
 
 # Common steps
@@ -55,29 +56,39 @@ def measure_good_edit(trial: ProjectFileTrial, workload: str) -> float:
     return complete
 
 
+def allow_harm(trial: ProjectFileTrial, seconds: float) -> None:
+    share = 1 / len(trial.original_pods)
+    trial.allow_errors(seconds * share, because="the canary serves requests until kubesup detects the harm")
+
+
+def roll_back(trial: ProjectFileTrial, directive: str) -> float:
+    """Applies an edit that responds with 503 and that kubesup must undo. Returns the seconds of the canary's errors."""
+    with trial.measure_harm() as seconds:
+        trial.apply_file(directive)
+        trial.expect_gate(Gate.FAILED, mentions="status 503", seconds=GATE_TIMEOUT)
+        trial.expect_serving("first")
+    trial.expect(len(seconds) == 1, f"the edit reaches one Pod, not {len(seconds)}")
+    return seconds[0]
+
+
 def measure_harmful_edit(trial: ProjectFileTrial, row: str) -> None:
     """Applies an edit that passes `nginx -t`, and with which nginx responds with an error."""
-    trial.apply_file("return 503")
     match trial.way:
         case Way.KUSTOMIZE:
+            trial.apply_file(HARMFUL)
             trial.wait_until("a new Pod has the edit", lambda: any(trial.is_broken(pod) for pod in trial.pods()))
             trial.observe(OBSERVATION_SECONDS)
             trial.record(row, describe_errors(trial))
             expect_no_errors(trial)
         case Way.SIDECAR:
+            trial.apply_file(HARMFUL)
             trial.expect_lasting_outage(OBSERVATION_SECONDS)
             trial.record(row, "Every Pod fails, and stays down")
         case Way.KUBESUP:
-            share = 1 / len(trial.original_pods)
-            trial.allow_errors(
-                HARM_SECONDS * share, because="the canary serves requests until kubesup detects the harm"
-            )
-            trial.expect_gate(Gate.FAILED, mentions="status 503", seconds=GATE_TIMEOUT)
-            trial.expect_serving("first")
-            failed, seconds = len(trial.disrupted_pods()), trial.error_seconds()
-            trial.record(row, f"{describe_errors(trial)} in {failed} Pod, then a rollback")
-            trial.expect(failed == 1, f"the edit reaches one Pod, not {failed}")
-            trial.expect(seconds is not None and seconds <= HARM_SECONDS, f"requests fail for up to {HARM_SECONDS} s")
+            allow_harm(trial, HARM_SECONDS)
+            seconds = roll_back(trial, HARMFUL)
+            trial.record(row, f"Errors for {seconds:.1f} s in 1 Pod, then a rollback")
+            trial.expect(seconds <= HARM_SECONDS, f"requests fail for up to {HARM_SECONDS} s")
             trial.expect_same_containers()
 
 

@@ -5,10 +5,10 @@ import dataclasses
 import json
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from http import HTTPStatus
 
-from load import Client
+from load import Client, Load
 from programs import NGINX
 from project_trial import GATE_TIMEOUT, ProjectTrial, replace_in
 from proxy_clients import UPGRADE, Backend, get, keep_alive_works, websocket_works
@@ -32,6 +32,8 @@ patches: [{path: sidecar.yaml, target: {group: apps}}]
 """
 # The number of connections of each kind, and of cached pages.
 CLIENTS = 30
+# The requests per second to each Pod that measure an error of less than a second.
+SAMPLING_RATE = 20
 
 
 def respond_with(edit: str) -> str:
@@ -110,9 +112,32 @@ class ProjectFileTrial(ProjectTrial):
             replace_in(self._manifest, "image: nginx:1", f"image: nginx:1\n          command: {json.dumps(command)}")
         self._deploy_first_edit()
 
-    def _deploy_first_edit(self) -> None:
+    def create_with_flags(self, *flags: str, replicas: int = 3, stability_window: int | None = None) -> None:
+        """Creates the files of a Deployment. Each flag replaces the README's flag with the same name."""
+        self._program = dataclasses.replace(NGINX, container="main")
+        self._values, self.client = {"replicas": replicas}, Client(NGINX.request, PORT)
+        if self.way is not Way.KUBESUP:
+            self._copy_alternative("Deployment", replicas)
+            return
+        (self._directory / "default.conf").write_text(self._default_conf(respond_with("first")))
+        by_name = {flag.partition("=")[0]: flag for flag in [*README_FLAGS, *flags]}
+        self.run_init(*by_name.values(), f"--replicas={replicas}", *IMAGE_FLAGS, "--", *IMAGE_COMMAND)
+        if stability_window:
+            replace_in(self._manifest, r"stability-window: \d+s", f"stability-window: {stability_window}s")
+
+    def probe_dependency(self) -> None:
+        """Makes the control's probe test the backend, and tolerate a failure for as long as kubesup's defaults do."""
+        if self.way is not Way.KUBESUP:
+            replace_in(self._manifest, "path: /,", "path: /dependency,")
+            replace_in(self._manifest, "periodSeconds: 1,", "periodSeconds: 5,")
+
+    def start_first_edit(self) -> None:
+        """Starts to measure as soon as every Pod is Ready, which is before the end of its stability window."""
         self.apply_file(respond_with("first"))
         self.start_load()
+
+    def _deploy_first_edit(self) -> None:
+        self.start_first_edit()
         self.expect_success()
         self.result.gates, self.result.gate_seconds = [], 0
 
@@ -201,6 +226,22 @@ class ProjectFileTrial(ProjectTrial):
         """Returns the time from the first failed request to the Service until the last, or None if none has failed."""
         times = self._load.failure_times.copy()
         return max(times) - min(times) if times else None
+
+    @contextlib.contextmanager
+    def measure_harm(self) -> Iterator[list[float]]:
+        """Sends requests to each Pod. Afterward, the list has the seconds of errors of each Pod that failed one."""
+        seconds: list[float] = []
+        loads = [
+            Load(Client(NGINX.request, PORT), pod.address, lambda: [], lambda _: None, rate=SAMPLING_RATE)
+            for pod in self.pods()
+        ]
+        try:
+            yield seconds
+        finally:
+            for load in loads:
+                load.stop()
+        failures = [load.failure_times for load in loads if load.failure_times]
+        seconds.extend(max(times) - min(times) + 1 / SAMPLING_RATE for times in failures)
 
     def expect_lasting_outage(self, seconds: float) -> None:
         """Waits until no Pod works, and expects that no request to the Service succeeds for some time."""

@@ -424,11 +424,21 @@ impl World {
     }
 
     fn check_health(&mut self, index: usize) {
-        let works = self.works(&self.pods[index]);
-        self.end_health_check(index, if works { 0 } else { 2 });
+        let pod = &self.pods[index];
+        let responds = pod.loaded().is_some() && !pod.pauses(self.now);
+        let works = responds && self.works(pod);
+        let cause = ExitCause {
+            is_error_response: self.setup.has_http_check() && responds && !works,
+            ..ExitCause::default()
+        };
+        self.end_health_check_with(index, if works { 0 } else { 2 }, cause);
     }
 
     fn end_health_check(&mut self, index: usize, code: i32) {
+        self.end_health_check_with(index, code, ExitCause::default());
+    }
+
+    fn end_health_check_with(&mut self, index: usize, code: i32, cause: ExitCause) {
         let container = self.container(index);
         if let Some(program) = &mut container.program {
             program.has_passed_last_check = code <= 1;
@@ -437,7 +447,12 @@ impl World {
                 program.has_been_healthy = true;
             }
         }
-        container.report(ended(Hook::HealthCheck, code));
+        container.report(Event::Ended {
+            job: Hook::HealthCheck,
+            code,
+            output: Vec::new(),
+            cause,
+        });
     }
 
     fn end_suitability(&mut self, index: usize, code: i32) {
@@ -512,8 +527,9 @@ impl World {
             self.end_program(index, 1);
             return self.run_service(index);
         }
-        let is_refused = matches!(content.edit, Edit::Typo | Edit::StartOnly)
-            && program.started_with != content.edit;
+        let is_refused = self.pods[index].has_lost_reload()
+            || (matches!(content.edit, Edit::Typo | Edit::StartOnly)
+                && program.started_with != content.edit);
         program.reloads_at = None;
         program.has_ignored_role =
             is_refused && self.is_ignored(content.edit) && content.role != program.content.role;

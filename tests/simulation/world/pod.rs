@@ -227,8 +227,15 @@ impl World {
             ProbeTarget::Kubesup => {
                 let is_replaying =
                     (pod.container.as_ref()).is_some_and(|it| it.service.is_replaying());
+                // An HTTP check is a setting, which tolerates failures below its threshold.
+                let is_tolerated = || {
+                    self.setup.has_http_check()
+                        && self.service(index).snapshot().status.health.is_passing()
+                };
                 !is_replaying
-                    && (pod.program()).is_some_and(|it| it.has_passed_last_check && !it.is_leaving)
+                    && (pod.program()).is_some_and(|it| {
+                        (it.has_passed_last_check || is_tolerated()) && !it.is_leaving
+                    })
             }
             ProbeTarget::Program => self.works(pod),
             ProbeTarget::Port => pod.loaded().is_some(),

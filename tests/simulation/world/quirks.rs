@@ -24,11 +24,26 @@ pub enum Quirk {
     ExitsWithBadSecret,
     /// The program is healthy with `Old`, but another container keeps the Pod unready.
     UnreadyWithOld,
+    /// Every reload fails once the program has loaded another edit than the one with which it started.
+    LosesReload,
+    /// The program accepts no health check for 3 seconds after it has reloaded `New`.
+    Pauses,
 }
 
 impl Pod {
     pub(super) fn warns(&self) -> bool {
         self.quirk == Some(Quirk::Warns) && self.loaded() == Some(Edit::New)
+    }
+
+    pub(super) fn has_lost_reload(&self) -> bool {
+        self.quirk == Some(Quirk::LosesReload)
+            && (self.program()).is_some_and(|it| it.content.edit != it.started_with)
+    }
+
+    pub(super) fn pauses(&self, now: Duration) -> bool {
+        self.quirk == Some(Quirk::Pauses)
+            && self.loaded() == Some(Edit::New)
+            && (self.program()).is_some_and(|it| now < it.loaded_at + secs(3))
     }
 }
 

@@ -1,7 +1,10 @@
 //! Tests health checks and their effects.
 
+use kubesup_election::ProgramHealth;
+
 use super::*;
 use crate::exit::OutOfMemory;
+use crate::status::Condition;
 
 fn checked(on_health_failure: OnHealthFailure) -> Policy {
     Policy {
@@ -186,7 +189,7 @@ fn health_message_includes_first_line_and_exit() {
             kills: 1,
             limit: Some(64 << 20),
         }),
-        needs_new_container: false,
+        ..ExitCause::default()
     };
     let life = health_message(
         Policy {
@@ -218,4 +221,77 @@ fn startup_and_exit_log_no_health_notice() {
         life.notified
     );
     assert_eq!(life.machine.status().health, Health::Critical);
+}
+
+/// Returns a healthy program with the `health-check` setting, whose next check has just begun.
+fn checking(policy: Policy, checks_often: bool) -> Harness {
+    let mut life = Harness::new(policy);
+    life.feed(Event::Verification(Verification {
+        checks_often,
+        ..Verification::default()
+    }));
+    life.delivered(&[RUN]);
+    life.ended(Hook::HealthCheck, 0);
+    assert_eq!(life.next(), ["start health-check"]);
+    life
+}
+
+/// Fails every check after `duration`, and returns the time until the condition holds.
+fn time_until(mut life: Harness, duration: Duration, holds: fn(&Lifecycle) -> bool) -> Duration {
+    let since = life.now;
+    loop {
+        life.now += duration;
+        life.ended(Hook::HealthCheck, 2);
+        if holds(&life.machine) {
+            return life.now.saturating_sub(since);
+        }
+        assert_eq!(life.next(), ["start health-check"]);
+    }
+}
+
+#[test]
+fn window_does_not_hasten_unreadiness_demotion_or_restart() {
+    let effects: [fn(&Lifecycle) -> bool; 3] = [
+        |it| !it.status().health.is_passing(),
+        |it| {
+            matches!(
+                it.election_health(),
+                ProgramHealth::Failing {
+                    is_at_threshold: true,
+                    ..
+                }
+            )
+        },
+        |it| it.status().phase == Phase::Stopping,
+    ];
+    for (threshold, interval) in [(3, 10), (3, 3), (3, 1), (2, 60), (13, 10)] {
+        for duration in [Duration::ZERO, S, 4 * S] {
+            for (index, effect) in effects.into_iter().enumerate() {
+                let policy = checked(OnHealthFailure::Restart).with(|it| {
+                    it.health_check_threshold = threshold;
+                    it.health_check_interval = interval * S;
+                });
+                // The restart also waits for 30 seconds, which the checks reach at different times.
+                if index == 2 && threshold < 13 {
+                    continue;
+                }
+                let [normal, window] = [false, true]
+                    .map(|often| time_until(checking(policy.clone(), often), duration, effect));
+                assert!(
+                    (normal..=normal + duration + 2 * S).contains(&window),
+                    "{threshold} {interval} {duration:?} {index}: {normal:?}, {window:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn window_counts_every_failure_against_change() {
+    let life = checking(checked(OnHealthFailure::Ignore), true);
+    let is_failing = |it: &Lifecycle| {
+        assert_eq!(it.status().health, Health::Warning);
+        it.condition() == Condition::Failing(3)
+    };
+    assert_eq!(time_until(life, Duration::ZERO, is_failing), 4 * S);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::replay::{Facts, Finding};
 use crate::member::Member;
 use crate::member::peer_view::PeerView;
-use crate::member::state::{ContainerHistory, MemberState};
+use crate::member::state::ContainerHistory;
 use crate::member::timer::is_due;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevisionId, Event, Failure, Group, Load, Local,
@@ -160,24 +160,28 @@ impl Member {
         })
     }
 
-    /// Returns when a program that stays unhealthy after its return must restart.
+    /// Returns when an unhealthy program must restart, because a reload may not have returned it to a revision that
+    /// has worked.
     ///
-    /// A reload hook can succeed although the program ignores the files, unless a program can start with them. The wait
-    /// is long if no other Pod works, because a dependency may be down.
+    /// A failed reload leaves no doubt. A hook can also succeed although the program ignores the files, unless a
+    /// program can start with them. That wait is long if no other Pod works, because a dependency may be down.
     pub(in crate::member) fn return_restarts_at(&self) -> Option<Duration> {
-        let MemberState::Returning { attempt, .. } = &self.state else {
-            return None;
-        };
-        if self.cause() != Some(Cause::Health)
-            || self.group()?.starts.last == Some(attempt.revision())
-        {
-            None
-        } else if self.has_repaired_peer() {
-            attempt
-                .since
-                .checked_add(self.config.settings.stability_window)
-        } else {
-            self.verdict_at()
+        let attempt = self.state.attempt().filter(|it| !it.has_worked())?;
+        let (revision, is_returning) = (attempt.revision(), self.state.returning().is_some());
+        let has_started = self.group().map(|it| it.starts.last == Some(revision));
+        let is_known = is_returning || self.has_copy_of(revision) || has_started == Some(true);
+        match self.cause()? {
+            Cause::Reload if is_known && self.local.health == MemberHealth::Failing => {
+                Some(attempt.since)
+            }
+            Cause::Health if is_returning && has_started == Some(false) => {
+                if self.has_repaired_peer() {
+                    (attempt.since).checked_add(self.config.settings.stability_window)
+                } else {
+                    self.verdict_at()
+                }
+            }
+            _ => None,
         }
     }
 
