@@ -77,6 +77,18 @@ pub fn health_line(health: Health, reason: Option<&str>) -> String {
     }
 }
 
+/// Returns a message that describes this health as the cause of a failed change.
+pub fn health_cause(health: Health, reason: Option<&str>) -> String {
+    let cause = match health {
+        Health::Warning => "the program passed its health check only with a warning",
+        _ => "the program failed its health check",
+    };
+    match reason {
+        Some(reason) => format!("{cause}: {reason}"),
+        None => cause.to_owned(),
+    }
+}
+
 /// The lifecycle phase of the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

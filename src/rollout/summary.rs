@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::large::Overview;
 use crate::{
     CheckResult, ConfigMapRevisionId, Failure, Group, Load, Outcome, PodId, Progress, Rejection,
-    Role, RolloutError, RolloutPhase, RolloutSettings, RolloutState, Row, SecretsId, Stage,
+    Role, RolloutError, RolloutPhase, RolloutSettings, RolloutState, Row, SHARDS, SecretsId, Stage,
     StateError, StoredCopyError, Survey, Update, Workload,
 };
 
@@ -203,7 +203,8 @@ impl Wait {
             Wait::Canary(_) | Wait::Completion | Wait::Undone => None,
             Wait::Waves(_) => Some("run kubesup rollout status for details"),
             Wait::Reports(_) => Some(
-                "check the Pods' logs, and that their Role is the current output of kubesup rbac",
+                "check the Pods' logs, the namespace's quota for ConfigMaps, and that the Role is the current output of \
+                 kubesup rbac",
             ),
             Wait::Trial(_) => Some(
                 "check whether the edit has disconnected these Pods from the API server; revert it, or delete the Pods \
@@ -350,7 +351,7 @@ pub enum Problem {
     Settings(RolloutSettings, RolloutSettings),
     /// The group has this many desired Pods, and cannot become large.
     #[error(
-        "cannot roll out edits to {0} members: above {MAX_MEMBERS}, the Pods need the Role from kubesup rbac --large-group, and cannot use a leader, min-members or a template that lists their peers; run kubesup check to see which applies, and restart the Pods after you have fixed a template"
+        "cannot roll out edits to {0} members: above {MAX_MEMBERS}, the Pods need the Role from kubesup rbac --large-group and quota for {SHARDS} more ConfigMaps, and cannot use a leader, min-members or a template that lists their peers; run kubesup check to see which applies, and restart the Pods after you have fixed a template"
     )]
     TooManyMembers(usize),
 }
@@ -517,6 +518,16 @@ impl Summary {
             problems: Vec::new(),
             is_scaled_to_zero: false,
         }
+    }
+
+    /// Returns whether the members are applying the target without a canary, because it is a revert.
+    pub fn is_reverting(&self) -> bool {
+        self.group.as_ref().is_some_and(|group| {
+            // Otherwise, a canary has tested the start.
+            let can_start =
+                group.starts.failure.is_none() || group.starts.last == Some(group.target);
+            group.stage == Stage::Proven && group.is_revert() && can_start
+        })
     }
 
     /// Decides the result for `latest`, which is the current content of the ConfigMaps. No other function does.

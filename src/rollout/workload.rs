@@ -25,7 +25,7 @@ pub struct Workload {
     pub reference: WorkloadRef,
     /// The hash of `spec.template`.
     pub template: TemplateId,
-    /// The desired number of Pods.
+    /// The desired number of Pods. For a DaemonSet, it includes the Pods that remain on tainted nodes.
     pub replicas: usize,
     /// `spec.minReadySeconds`.
     pub min_ready: Duration,

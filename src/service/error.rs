@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_lifecycle::exit::OutOfMemory;
-use kubesup_lifecycle::status::{Condition, Health, health_line};
+use kubesup_lifecycle::status::{Condition, Health, health_cause};
 use kubesup_lifecycle::{ExitCause, Lifecycle, Notice, ReloadError};
 use kubesup_render::error::ConfigErrors;
 use kubesup_render::template::context::missing_port::MissingPort;
@@ -223,7 +223,7 @@ pub(crate) enum RevisionError {
     Exited(Box<Notice>),
     #[error("{0}")]
     Reload(ReloadError),
-    #[error("{}", health_line(*.health, .reason.as_deref()))]
+    #[error("{}", health_cause(*.health, .reason.as_deref()))]
     Unhealthy {
         health: Health,
         reason: Option<Arc<str>>,
@@ -288,7 +288,7 @@ impl fmt::Display for LoadError {
         match self.secrets.as_slice() {
             [] if self.is_leader && !names_role => write!(f, "cannot update the leader's files")?,
             [] => write!(f, "cannot update the files")?,
-            names => write!(f, "the program still has the previous {}", names.join(", "))?,
+            names => write!(f, "cannot load the changed {}", names.join(", "))?,
         }
         if self.secrets.is_empty() && !self.binds.is_empty() {
             let services: Vec<_> = self.binds.iter().map(|it| it.service.as_str()).collect();

@@ -41,7 +41,7 @@ pub enum Audience {
 }
 
 impl Audience {
-    /// Returns the message without marks. For the public, replaces private text with [`HIDDEN`].
+    /// Returns the message without marks. For the public, replaces each run of private text with one [`HIDDEN`].
     pub fn view(self, message: &str) -> Cow<'_, str> {
         if !is_marked(message) {
             return message.into();
@@ -49,25 +49,36 @@ impl Audience {
         if self == Audience::Trusted {
             return message.replace([START, END], "").into();
         }
-        replace_private(message, |public| format!("{public}{HIDDEN}")).into()
+        replace_private(message, |shown| {
+            let text = shown.trim_end_matches([' ', '|']);
+            if text.ends_with(HIDDEN) {
+                shown.truncate(text.len());
+            } else {
+                shown.push_str(HIDDEN);
+            }
+        })
+        .into()
     }
 }
 
 /// Returns the message without its private text, for a summary that anyone may read. Unlike [`Audience::view`], leaves no
 /// placeholder, and also removes the separators before the private text.
 pub fn omit(message: &str) -> String {
-    replace_private(message, |public| {
-        public.trim_end_matches([' ', '|', ':']).to_owned()
+    replace_private(message, |shown| {
+        shown.truncate(shown.trim_end_matches([' ', '|', ':']).len());
     })
 }
 
-/// Removes each piece of private text. `replace` receives the public text before it, and returns the text for both.
-fn replace_private(message: &str, replace: impl Fn(&str) -> String) -> String {
+/// Removes each piece of private text. In its place, `replace` edits the end of the result so far.
+fn replace_private(message: &str, replace: impl Fn(&mut String)) -> String {
     let mut shown = String::new();
     for part in message.split_inclusive(END) {
         match part.split_once(START) {
-            Some((public, _)) => shown.push_str(&replace(public)),
-            None if part.ends_with(END) => shown.push_str(&replace("")),
+            Some((public, _)) => {
+                shown.push_str(public);
+                replace(&mut shown);
+            }
+            None if part.ends_with(END) => replace(&mut shown),
             None => shown.push_str(part),
         }
     }
@@ -90,7 +101,7 @@ mod tests {
         );
         assert_eq!(
             Audience::Public.view(&message),
-            format!("failed: {HIDDEN} |   {HIDDEN} (status 1)")
+            format!("failed: {HIDDEN} (status 1)")
         );
         assert_eq!(omit(&message), "failed (status 1)");
         assert_eq!(mark(" \t"), "");

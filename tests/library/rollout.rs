@@ -3,6 +3,7 @@
 mod commands;
 mod large_group;
 mod shards;
+mod wait_result;
 mod workload;
 
 use std::collections::BTreeMap;

@@ -142,7 +142,7 @@ fn holder_finishes_or_restores_during_outage_and_reports_later() {
     assert_eq!(group.state()["stage"], "canary");
     group.reconnect();
     group.settle("Failed", "old");
-    assert_outcome(&group.command(&["status"]), 1, "CRITICAL");
+    assert_outcome(&group.command(&["status"]), 1, "failed its health check");
     assert_eq!(group.journal(1 - canary), ["old"]);
 
     let canary = group.hold("health-check new *", "new");

@@ -277,7 +277,7 @@ fn canary_is_default_with_usable_state() {
     group.grant(ALL_VERBS);
     let mut group = group.with_members(3);
     group.edit("unhealthy");
-    assert_outcome(&group.wait("3m"), 1, "CRITICAL");
+    assert_outcome(&group.wait("3m"), 1, "failed its health check");
     group.settle("Failed", "old");
     assert_eq!(group.reached("unhealthy").len(), 1);
 }

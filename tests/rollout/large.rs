@@ -129,7 +129,7 @@ fn good_edit_reaches_all_and_bad_edit_stops_at_canary() {
     assert_outcome(&group.command(&["status"]), 0, "No Pod needs attention");
 
     group.edit("unhealthy");
-    assert_outcome(&group.wait("2m"), 1, "CRITICAL");
+    assert_outcome(&group.wait("2m"), 1, "failed its health check");
     group.expect_status("All 4 Pods run the previous configuration");
     let canary = group.reached("unhealthy");
     assert_eq!(canary.len(), 1);
@@ -147,7 +147,7 @@ fn retry_and_promote_keep_group_large() {
     let era = group.waves()["era"].take();
     group.fail(&["* new *"]);
     group.edit("new");
-    assert_outcome(&group.wait("2m"), 1, "CRITICAL");
+    assert_outcome(&group.wait("2m"), 1, "failed its health check");
     group.expect_running("old");
     group.fail(&[]);
     assert_outcome(&group.command(&["retry"]), 0, "retrying");
@@ -288,7 +288,7 @@ fn upgrade_keeps_failure_and_state_stays_readable_for_undo() {
 
     // After an undo, 0.1.0 must find the failure in the format that it knows.
     group.edit("unhealthy");
-    assert_outcome(&group.wait("2m"), 1, "CRITICAL");
+    assert_outcome(&group.wait("2m"), 1, "failed its health check");
     let new = parse_state(&json!(group.object().metadata.annotations));
     let keys = |state: &Value| -> BTreeSet<String> {
         let fields = state["group"].as_object().expect("a group");

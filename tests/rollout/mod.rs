@@ -1,5 +1,6 @@
 //! Tests canary rollouts with one kubesup process for each member, on a real API server.
 
+mod causes;
 mod disk;
 mod effect;
 mod failures;
@@ -43,7 +44,7 @@ fn all_ten_members_apply_good_edit_and_bad_edits_stop_at_canary() {
     for (number, (bad, reached, reason)) in (10..).zip([
         ("refused", 0, "check hook"),
         ("crashing", 1, "status 1"),
-        ("unhealthy", 1, "CRITICAL"),
+        ("unhealthy", 1, "failed its health check"),
     ]) {
         group.edit(bad);
         assert_outcome(&group.wait("3m"), 1, reason);

@@ -143,7 +143,11 @@ fn failure_starts_with_program_error_only_for_permitted_caller() {
             "the program exited with status 1",
             "cannot bind the port",
         ),
-        ("unhealthy", "CRITICAL", "cannot reach the database"),
+        (
+            "unhealthy",
+            "failed its health check",
+            "cannot reach the database",
+        ),
     ] {
         group.edit(edit);
         group.settle("Failed", "old");
@@ -381,7 +385,7 @@ fn group_with_live_file() -> Group {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn only_failed_edit_of_live_file_mentions_image() {
+fn only_failed_release_of_live_file_mentions_image() {
     let mut group = group_with_live_file();
     group.edit("refused");
     let outcome = group.wait("3m");
@@ -402,6 +406,29 @@ fn only_failed_edit_of_live_file_mentions_image() {
         1,
         " changes site.conf in ConfigMap demo-config-2\n",
     );
+    assert!(!outcome.log.contains("image"), "{outcome:?}");
+    unwrapped(&(outcome.stdout + &outcome.log));
+
+    group
+        .namespace
+        .config_map("demo-config-2", json!({"site.conf": "old"}));
+    assert_outcome(&group.wait("3m"), 0, "successfully rolled out");
+    group.annotations["example.com/release"] = json!("2");
+    group.deploy(1);
+    group
+        .namespace
+        .config_map("demo-config-2", json!({"site.conf": "another typo"}));
+    group.create_pod(1);
+    group.report_updated(1);
+    let server = group.forwarding_server();
+    let arguments = [
+        "rollout",
+        "status",
+        "deployment/demo",
+        "--wait",
+        "--timeout=2m",
+    ];
+    let outcome = group.run_with(&server.kubeconfig(), &arguments);
     assert_outcome(&outcome, 1, LIVE_FILE_ADVICE);
     let advice = outcome.log.split_once(LIVE_FILE_ADVICE).expect("advice").1;
     assert!(

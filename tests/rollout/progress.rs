@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::assert_outcome;
 use super::group::Group;
+use super::large::{REPORT_VERBS, SUCCESS};
 use crate::support::wait_until;
 
 #[test]
@@ -27,6 +28,27 @@ fn slow_start_and_good_edit_print_no_alarm_or_advice() {
     output += &group.kubesup(0).log();
     for text in ["CRITICAL", "warning", "if this"] {
         assert!(!output.contains(text), "{text}: {output}");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_reports_that_only_revert_skips_canary() {
+    for (mut group, members) in [
+        (Group::empty(), 2),
+        (Group::with_low_limit(REPORT_VERBS), 3),
+    ] {
+        // The window must outlast the time between two polls.
+        group.annotations["kubesup.dev/stability-window"] = json!("5s");
+        group.scale_up(members);
+        assert_outcome(&group.wait("3m"), 0, SUCCESS);
+        for (edit, notes) in [("new", 0), ("old", 1), ("new", 0)] {
+            group.edit(edit);
+            let outcome = group.wait("3m");
+            assert_outcome(&outcome, 0, SUCCESS);
+            let note = format!("revision {} skips the canary", group.latest);
+            assert_eq!(outcome.stdout.matches(&note).count(), notes, "{outcome:?}");
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use k8s_openapi::api::core::v1::Pod;
-use kubesup_check::{CheckInput, ResolvedPod, Subject};
+use kubesup_check::{CheckInput, ResolvedPod, Rule, Subject};
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
 use kubesup_cluster::workload::Workloads;
 use kubesup_cluster::{client, timeouts::Timeouts};
@@ -109,6 +109,13 @@ impl PodSettings {
     /// Returns the settings, unless they are invalid.
     pub(super) fn parsed(self) -> Option<Settings> {
         self.0.settings
+    }
+
+    /// Returns the names of the annotations and variables that are unknown or have an invalid value.
+    pub(super) fn invalid_keys(self) -> Vec<String> {
+        let findings = self.0.findings.into_iter();
+        let invalid = findings.filter(|it| it.rule == Rule::Setting);
+        invalid.filter_map(|it| it.key).collect()
     }
 
     fn get(&self, key: Key) -> Option<&str> {

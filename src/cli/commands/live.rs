@@ -12,7 +12,7 @@ mod selection;
 mod supervisor;
 
 use arguments::{Arguments, Subcommand};
-pub(super) use disclosure::Disclosure;
+pub(super) use disclosure::{Disclosure, without_hidden_end};
 pub(super) use group::{Query, query_pod};
 use supervisor::Supervisor;
 

@@ -5,6 +5,7 @@ mod attention;
 mod audit;
 mod changed_keys;
 mod failure;
+mod pin;
 pub(crate) mod program_error;
 mod progress;
 mod report;
@@ -17,7 +18,8 @@ mod waiter;
 
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;
-use kubesup_rollout::{CommandError, Patch, RolloutPhase, RolloutState};
+use kubesup_rollout::{CommandError, ConfigMapRevisionId, Patch, RolloutPhase, RolloutState};
+use pin::Request;
 use progress::print_text;
 use selected::SelectedGroup;
 use tokio::time::Instant;
@@ -43,11 +45,11 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
     let started = Instant::now();
     let group = SelectedGroup::new(arguments, process_env).await?;
     let done = match arguments.action {
-        Action::Status(output) => Box::pin(status(&group, output)).await,
+        Action::Status(output) => Box::pin(status(&group, output, arguments.revision)).await,
         Action::Wait {
             timeout,
             allows_unconfirmed,
-        } => match Box::pin(wait(&group, started, timeout)).await {
+        } => match Box::pin(wait(&group, started, timeout, arguments.revision)).await {
             Ok(EXIT_UNCONFIRMED) if allows_unconfirmed => Ok(0),
             result => result,
         },
@@ -57,8 +59,15 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
     done.map_err(|failure| group.target.name_server(failure))
 }
 
-async fn status(group: &SelectedGroup<'_>, output: Output) -> Result<i32, Failure> {
+async fn status(
+    group: &SelectedGroup<'_>,
+    output: Output,
+    revision: Option<ConfigMapRevisionId>,
+) -> Result<i32, Failure> {
     let mut report = group.report().await?;
+    if let Some(Err(mismatch)) = revision.map(|it| Request::of(&report).expect_latest(it)) {
+        return Err(Failure::Unsuccessful(mismatch.to_string()));
+    }
     Box::pin(group.add_details(&mut report)).await;
     match output {
         Output::Table | Output::Wide => {

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::table::{ColorMode, Tone, colored};
 use super::{Width, name};
+use crate::commands::rollout::program_error::merge_hidden;
 
 /// The valid values of `--action`.
 pub const ACTIONS: [&str; 8] = [
@@ -131,7 +132,7 @@ pub fn lines(change: &Change, pod: Option<&str>, width: Width, color: ColorMode)
     }
     for hook in &change.hooks {
         add("step", &hook_summary(hook));
-        for line in &hook.output {
+        for line in &merge_hidden(hook.output.clone()) {
             add("", line);
         }
     }

@@ -167,7 +167,9 @@ impl From<DaemonSet> for WorkloadObject {
             metadata: set.metadata,
             selector: spec.selector,
             template: spec.template,
-            replicas: status.desired_number_scheduled,
+            // A `NoSchedule` taint moves a node from the first number to the second, but its Pod keeps running. That Pod
+            // is a member, and must not stand in for a Pod that is down.
+            replicas: (status.desired_number_scheduled).saturating_add(status.number_misscheduled),
             min_ready_seconds: spec.min_ready_seconds,
             observed_generation: status.observed_generation,
             // Both numbers count the oldest Pod of each node, even if it is terminating. A new node without a Pod is

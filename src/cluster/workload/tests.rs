@@ -79,6 +79,18 @@ fn new_node_is_no_daemon_set_update() {
 }
 
 #[test]
+fn daemon_set_counts_pods_on_tainted_nodes() {
+    for desired in [0, 2] {
+        let status = json!({
+            "desiredNumberScheduled": desired, "currentNumberScheduled": desired,
+            "updatedNumberScheduled": desired, "numberMisscheduled": 3 - desired,
+        });
+        let workload = convert::<DaemonSet>(json!({}), status).workload;
+        assert_eq!((workload.update, workload.replicas), (None, 3));
+    }
+}
+
+#[test]
 fn on_delete_update_ends_despite_old_current_revision() {
     let convert = |current: u32, updated: u32| {
         let status = json!({

@@ -291,9 +291,8 @@ impl Lifecycle {
         let retry = self
             .reconfigure
             .failed(error.clone(), now.mono, &mut self.jitter);
-        let failure = Notice::ReconfigureFailed { error, retry };
-        self.hook_exited(DecisionState::Failed, Some(failure.to_string()), commands);
-        commands.push(Command::Notify(failure));
+        self.hook_exited(DecisionState::Failed, Some(error.to_string()), commands);
+        commands.push(Command::Notify(Notice::ReconfigureFailed { error, retry }));
         if skips_backoff {
             self.reconcile(now, commands);
         }

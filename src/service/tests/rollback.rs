@@ -73,7 +73,7 @@ fn unhealthy_reload_rolls_back_within_eight_seconds() {
     assert_eq!(pod.running(), "Unhealthy-1");
     pod.run(7);
     assert_eq!((pod.running(), pod.starts.len()), ("Good-0", 1));
-    assert!(rejections(&pod).contains("health is CRITICAL"));
+    assert!(rejections(&pod).contains("failed its health check"));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn new_warning_fails_edit_after_window_or_startup_timeout() {
         assert_eq!(pod.running(), "Warning-1");
         pod.run(6);
         assert_eq!(pod.running(), "Good-0");
-        assert!(rejections(&pod).contains("health is WARNING"));
+        assert!(rejections(&pod).contains("only with a warning"));
         pod.run(2000);
         assert_eq!(pod.running(), "Good-0", "the retries fail too");
     }
@@ -129,7 +129,7 @@ fn exec_setting_fails_with_status_1() {
     pod.edit(Edit::Warning);
     pod.run(8);
     assert_eq!(pod.running(), "Good-0");
-    assert!(rejections(&pod).contains("health is CRITICAL"));
+    assert!(rejections(&pod).contains("failed its health check"));
 }
 
 #[test]

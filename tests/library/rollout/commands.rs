@@ -17,8 +17,8 @@ use crate::support::pipe_reader::PipeReader;
 use crate::support::tcp_proxy::TcpProxy;
 use crate::support::{account, block_on, wait_until};
 
-const OLD: (&str, Option<Slot>) = ("old", None);
-const NEW: (&str, Option<Slot>) = ("new", None);
+pub(super) const OLD: (&str, Option<Slot>) = ("old", None);
+pub(super) const NEW: (&str, Option<Slot>) = ("new", None);
 const UPDATING: (&str, Option<Slot>) = ("new", Some(Slot::Reload));
 
 fn failed() -> Record {
@@ -35,12 +35,12 @@ fn failed() -> Record {
 
 impl Group {
     /// Runs `kubesup rollout` for the Service as from a workstation, with a member's permissions.
-    fn run(&self, arguments: &[&str]) -> Outcome {
+    pub(super) fn run(&self, arguments: &[&str]) -> Outcome {
         let arguments = [&["rollout"], arguments, &["--service", "demo"]].concat();
         self.run_as(User::Kubesup, &arguments)
     }
 
-    fn run_as(&self, user: User, arguments: &[&str]) -> Outcome {
+    pub(super) fn run_as(&self, user: User, arguments: &[&str]) -> Outcome {
         let kubeconfig = self.namespace.server.kubeconfig(user);
         command(
             &[arguments, &["-n", &self.namespace.name]].concat(),
@@ -59,7 +59,7 @@ impl Group {
 }
 
 #[track_caller]
-fn assert_outcome(outcome: &Outcome, code: i32, text: &str) {
+pub(super) fn assert_outcome(outcome: &Outcome, code: i32, text: &str) {
     assert_eq!(outcome.code, Some(code), "{outcome:?}");
     assert!(
         outcome.stdout.contains(text) || outcome.log.contains(text),
@@ -228,6 +228,22 @@ fn wait_fails_only_for_live_revision_or_timeout() {
         1,
         "did not finish within 2s",
     );
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn failed_edit_mentions_image_only_in_release() {
+    let group = Group::new();
+    group.deploy(3, json!({"kubesup.dev/files": CONFIG}));
+    group.edit("new");
+    for is_release in [false, true] {
+        group.store(Record {
+            is_release,
+            ..failed()
+        });
+        let status = group.run(&["status"]).stdout;
+        assert_eq!(status.contains("If an image"), is_release, "{status}");
+    }
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn every_pod_reports_failure_until_fix() {
         (New, Some(Quirk::HangsCheck), Confirming, 0, "within 60s"),
         (New, Some(Quirk::Exits), Confirming, 1, "status 1"),
         (Typo, None, Restart, 1, "status 1"),
-        (Unhealthy, None, Confirming, 1, "CRITICAL"),
+        (Unhealthy, None, Confirming, 1, "failed its health check"),
         (Unhealthy, None, Restart, 1, "within 60s"),
         (Typo, None, Confirming, 1, "the reload failed"),
     ] {
@@ -111,7 +111,14 @@ fn canary_reports_failure_during_and_after_outage() {
     world.change(Change::Crash(0));
     world.within(20, |it| it.all_run(Old));
     finish(&mut world, Failed, Old);
-    assert!(world.group().failure().unwrap().reason.contains("CRITICAL"));
+    assert!(
+        world
+            .group()
+            .failure()
+            .unwrap()
+            .reason
+            .contains("failed its health check")
+    );
     assert_eq!(world.log.selectors(Unhealthy), [2]);
 }
 

@@ -49,11 +49,23 @@ impl Disclosure {
     /// Replaces the hidden lines of a Pod's output with one line that has the command to show them.
     pub(in crate::commands) fn explain(self, pod: &str, mut lines: Vec<String>) -> Vec<String> {
         if lines.iter().any(|line| line.contains(HIDDEN)) {
-            lines.retain(|line| !line.replace(HIDDEN, "").trim().is_empty());
+            lines = lines
+                .iter()
+                .map(|it| without_hidden_end(it).to_owned())
+                .collect();
+            lines.retain(|line| !line.is_empty());
             lines.push(hidden_note(&self.advice(pod)));
         }
         lines
     }
+}
+
+/// Returns the line without trailing placeholders, and without the separators before them.
+pub(in crate::commands) fn without_hidden_end(mut line: &str) -> &str {
+    while let Some(start) = line.strip_suffix(HIDDEN) {
+        line = start.trim_end_matches([' ', '\t', '|', ':']);
+    }
+    line
 }
 
 fn hidden_note(advice: &str) -> String {
@@ -72,5 +84,22 @@ pub(super) fn has_hidden_text(text: &str) -> bool {
 pub(super) fn print_advice(printed: &str, advice: &str) {
     if has_hidden_text(printed) {
         print_error(&hidden_note(advice));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn note_replaces_all_hidden_lines() {
+        let lines = vec![
+            format!("failed: {HIDDEN} | {HIDDEN}"),
+            format!("  {HIDDEN}"),
+        ];
+        assert_eq!(
+            Disclosure::All.explain("a", lines),
+            ["failed", &hidden_note("run kubectl logs a")]
+        );
     }
 }

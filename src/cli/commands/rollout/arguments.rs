@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use kubesup_rollout::ConfigMapRevisionId;
+
 use crate::commands::group_target::GroupFlags;
 use crate::commands::live::arguments::{Output, parse_duration};
 
@@ -12,6 +14,8 @@ pub struct Arguments {
     pub action: Action,
     pub(in crate::commands) flags: GroupFlags,
     pub(super) show_output: bool,
+    /// The revision that must be the latest revision.
+    pub(super) revision: Option<ConfigMapRevisionId>,
 }
 
 /// A subcommand of `kubesup rollout`.
@@ -38,8 +42,9 @@ Examples:
   kubesup rollout retry deployment/web";
 
 const STATUS: &str = "\
-Exit status: 1 if the rollout failed or a timeout expired, 2 if the rollout state cannot be read or
-edits cannot reach a Pod, otherwise 0. With --wait, 3 means that the rollout is unconfirmed.
+Exit status: 1 if the rollout failed, another revision replaced it or a timeout expired,
+2 if the rollout state cannot be read or edits cannot reach a Pod, otherwise 0.
+With --wait, 3 means that the rollout is unconfirmed.
 0 then means that no rolling update is in progress, and the desired number of Pods is available
 and has loaded the current ConfigMaps and Secrets. No Pod has rejected a change, and a group that
 elects a leader has one. A workload without replicas also gives 0.
@@ -83,6 +88,9 @@ pub(in crate::commands) enum RolloutCommand {
         /// Maximum time for --wait [default: no timeout]
         #[arg(long, value_name = "DURATION", requires = "wait", value_parser = parse_duration)]
         timeout: Option<Duration>,
+        /// Revision that must be the latest, such as 381afbd44e3d [default: the latest revision when the command starts]
+        #[arg(long, value_name = "ID", value_parser = parse_revision)]
+        revision: Option<ConfigMapRevisionId>,
         /// Make --wait exit with status 0 instead of 3 if the rollout is unconfirmed
         #[arg(long, requires = "wait")]
         allow_unconfirmed: bool,
@@ -102,13 +110,14 @@ pub(in crate::commands) enum RolloutCommand {
 
 impl RolloutCommand {
     pub(in crate::commands) fn into_arguments(self) -> Arguments {
-        let show_output = matches!(
-            self,
+        let (show_output, revision) = match self {
             Self::Status {
-                show_output: true,
+                show_output,
+                revision,
                 ..
-            }
-        );
+            } => (show_output, revision),
+            Self::Retry(_) | Self::Promote(_) => (false, None),
+        };
         let (action, flags) = match self {
             Self::Status {
                 wait: true,
@@ -131,6 +140,12 @@ impl RolloutCommand {
             action,
             flags,
             show_output,
+            revision,
         }
     }
+}
+
+fn parse_revision(text: &str) -> Result<ConfigMapRevisionId, &'static str> {
+    serde_json::from_value(text.into())
+        .map_err(|_| "expected the 12 hexadecimal digits that kubesup rollout status shows")
 }

@@ -1,14 +1,14 @@
 //! Describes a failed change: the program's own error, the outcome, and what the Pods run now.
 
 use kubesup_cluster::workload;
-use kubesup_rollout::{Cause, Event, Group, Load, RECOVERY_STEPS, Row, Verdict};
+use kubesup_rollout::{Cause, Event, Group, Load, Outcome, RECOVERY_STEPS, Row, Verdict};
 use kubesup_settings::names::is_name;
 use kubesup_settings::{ObjectKind, printable};
 
 use super::changed_keys::ChangedKeys;
 use super::progress::quote;
 use super::report::Report;
-use super::unready::{Blocked, UnreadyPod};
+use super::unready::{Blocked, Condition, UnreadyPod};
 
 /// The advice after a failure that can come from an image and a live file that do not match.
 const LIVE_FILE_ADVICE: [&str; 2] = [
@@ -63,15 +63,19 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                     .to_owned(),
             );
             lines.push("Fix the files, or the command in kubesup.dev/check.".to_owned());
-            [lines, live_file_advice(report)].concat()
+            lines
         }
         Verdict::NoLeader(pods) => {
             let reason = format!("the promotion failed on {}", pods.join(", "));
             let mut lines = cause_lines("The group has no leader", &reason, error, pods.first()?);
-            lines.push(
-                "The members keep trying. Undo the release, or fix the leader's configuration or Secrets."
-                    .to_owned(),
-            );
+            let secrets = if report.uses_secrets() {
+                " or Secrets"
+            } else {
+                ""
+            };
+            lines.push(format!(
+                "The members keep trying. Undo the release, or fix the leader's configuration{secrets}."
+            ));
             lines
         }
         _ => return None,
@@ -91,7 +95,11 @@ pub(super) fn stalled(report: &Report) -> Option<Vec<String>> {
         (Verdict::Progressing, Some(pod)) => unready_pod(report, pod)?,
         (Verdict::Progressing, None) => {
             let (_, message) = report.exceeded_deadline()?;
-            [vec![format!("kubesup: {message}")], release_advice(report)].concat()
+            [
+                vec![format!("kubesup: {message}")],
+                release_advice(report, None),
+            ]
+            .concat()
         }
         _ => return None,
     };
@@ -107,7 +115,7 @@ fn unready_pod(report: &Report, pod: &UnreadyPod) -> Option<Vec<String>> {
     let workload = workload::argument(&report.owner.object()?.workload.reference);
     let (change, advice) = match pod.blocks? {
         Blocked::Secret => (
-            "A change to a Secret or a watched file".to_owned(),
+            format!("A change to {}", secret_inputs(report).join(" or ")),
             vec![
                 "kubesup does not roll back this change. The other Pods wait until you fix it."
                     .to_owned(),
@@ -119,8 +127,17 @@ fn unready_pod(report: &Report, pod: &UnreadyPod) -> Option<Vec<String>> {
         ),
         Blocked::Update => (
             format!("The rolling update of {workload}"),
-            [vec![update_fix(report, pod)], release_advice(report)].concat(),
+            [
+                vec![update_fix(report, pod)],
+                release_advice(report, Some(pod)),
+            ]
+            .concat(),
         ),
+    };
+    let advice = match pod.diagnosis.condition {
+        // The cause names the fix.
+        Condition::InvalidTemplate => Vec::new(),
+        _ => advice,
     };
     let (name, diagnosis) = (&pod.name, &pod.diagnosis);
     let outcome = format!("{change} failed on {name}");
@@ -154,15 +171,82 @@ fn live_file_advice(report: &Report) -> Vec<String> {
     LIVE_FILE_ADVICE.map(str::to_owned).into()
 }
 
-/// Returns what an undo of a failed release would leave in place.
-fn release_advice(report: &Report) -> Vec<String> {
+/// Returns what an undo of a failed release would leave in place. `pod` is the Pod on which it has failed, if known.
+fn release_advice(report: &Report, pod: Option<&UnreadyPod>) -> Vec<String> {
+    let has_edit = report
+        .summary
+        .group
+        .iter()
+        .any(|it| it.stable != report.latest.id());
+    if !has_edit && !pod.is_some_and(|it| it.diagnosis.condition.has_started()) {
+        return Vec::new();
+    }
     let mut advice = live_file_advice(report);
-    if advice.is_empty() && !report.latest.contents().is_empty() {
+    if advice.is_empty() && has_edit {
         advice.push(
             "kubectl rollout undo does not restore the ConfigMaps that kubesup watches.".to_owned(),
         );
     }
     advice
+}
+
+/// Names the kinds of inputs that the workload has, and that reach the Pods like a Secret.
+fn secret_inputs(report: &Report) -> Vec<&'static str> {
+    let has_watch = report
+        .owner
+        .settings()
+        .is_none_or(|it| !it.watch.is_empty());
+    match (report.uses_secrets(), has_watch) {
+        (true, true) => vec!["a Secret", "a watched file"],
+        (true, false) => vec!["a Secret"],
+        // The image can set `watch`.
+        (false, _) => vec!["a watched file"],
+    }
+}
+
+/// Returns whether a member rejects its inputs with a revision other than the failed target.
+fn rejects_other(row: Row, group: &Group) -> bool {
+    matches!(row.load, Load::Rejected(it) if it != group.target)
+}
+
+/// Returns whether a member's error comes from its rollback, and not from a change that has arrived since.
+fn fails_rollback(row: Row, group: &Group) -> bool {
+    let is_secret = group.rejection.iter().any(|(_, it)| it.is_final);
+    !is_secret && (row.slot.is_some() || row.outcome == Outcome::Pending)
+}
+
+/// Names the inputs other than the ConfigMaps that may have caused the failure.
+fn other_suspects(report: &Report, group: &Group, cause: Cause) -> Vec<&'static str> {
+    let mut rows = report.summary.members.iter().filter_map(|it| it.row);
+    let has_rejection = rows.any(|row| rejects_other(row, group) && !fails_rollback(row, group));
+    let is_secret = group.rejection.iter().any(|(_, it)| it.is_final);
+    if group.secret_floor.is_some() && cause != Cause::Rejected {
+        secret_inputs(report)
+    } else if !has_rejection {
+        Vec::new()
+    } else if is_secret {
+        vec!["a Secret"]
+    } else if report
+        .owner
+        .settings()
+        .is_some_and(|it| it.watch.is_empty())
+    {
+        vec!["an endpoint"]
+    } else {
+        vec!["a watched file", "an endpoint"]
+    }
+}
+
+/// Returns the subject and the verb of the sentence about the Pods that have rolled back.
+fn running(returned: usize, all: usize) -> String {
+    match (returned, all) {
+        (_, 0) => "No Pod is left to run".to_owned(),
+        (1, 1) => "The only Pod runs".to_owned(),
+        (0, 1) => "The only Pod is returning to".to_owned(),
+        (returned, all) if returned == all => format!("All {all} Pods run"),
+        (1, all) => format!("So far, 1 of {all} Pods runs"),
+        (returned, all) => format!("So far, {returned} of {all} Pods run"),
+    }
 }
 
 fn failed_edit(report: &Report) -> Option<Vec<String>> {
@@ -183,7 +267,6 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     // A member can also have an earlier edit that never became stable.
     let has_returned =
         |row: &Row| row.is_fallback && row.revision != group.target && row.slot.is_none();
-    let rejects_other = |row: Row| matches!(row.load, Load::Rejected(it) if it != group.target);
     let outcome = if rows().all(|row| has_returned(&row)) {
         "was rolled back"
     } else {
@@ -201,21 +284,19 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     );
     if let Some((id, rejection)) = &group.rejection
         && let Some(member) = members.iter().find(|it| it.id == *id)
-        && member.row.is_some_and(rejects_other)
+        && let Some(row) = member.row.filter(|row| rejects_other(*row, group))
     {
         let (pod, reason) = (&member.name, rejection.reason.trim_end_matches('.'));
-        lines.push(format!("Another change failed on {pod}: {reason}."));
+        let change = if fails_rollback(row, group) {
+            "The rollback"
+        } else {
+            "Another change"
+        };
+        lines.push(format!("{change} failed on {pod}: {reason}."));
     }
-    let running = match (rows().filter(has_returned).count(), members.len()) {
-        (_, 0) => "No Pod is left to run".to_owned(),
-        (1, 1) => "The only Pod runs".to_owned(),
-        (0, 1) => "The only Pod is returning to".to_owned(),
-        (returned, all) if returned == all => format!("All {all} Pods run"),
-        (1, all) => format!("So far, 1 of {all} Pods runs"),
-        (returned, all) => format!("So far, {returned} of {all} Pods run"),
-    };
-    let has_other_suspect = (group.secret_floor.is_some() && failure.cause != Cause::Rejected)
-        || rows().any(rejects_other);
+    let running = running(rows().filter(has_returned).count(), members.len());
+    let suspects = other_suspects(report, group, failure.cause);
+    let has_other_suspect = !suspects.is_empty();
     let new_pods = match (&report.details.stable, failure.cause) {
         _ if has_other_suspect => "",
         (None, _) => ". New Pods may start with the failed edit",
@@ -224,10 +305,10 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     };
     lines.push(format!("{running} the previous configuration{new_pods}."));
     if has_other_suspect {
-        lines.push(
-            "A Secret, a watched file or an endpoint has changed too, and is not rolled back."
-                .to_owned(),
-        );
+        let suspects = suspects.join(" or ");
+        lines.push(format!(
+            "Meanwhile, {suspects} has changed too, and is not rolled back."
+        ));
         lines.push("If it is the cause, fix it first, because new Pods may not start.".to_owned());
     }
     let read = report.owner.object().map(|it| &it.workload.reference);
@@ -240,9 +321,11 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     };
     lines.push("Fix or revert the ConfigMap.".to_owned());
     // Once the Pods are replaced, no member can dispute a forged failure.
-    if report.details.program_error.is_empty() {
-        lines.push("If you did not make this edit, the rollout state may be forged.".to_owned());
-        lines.push(format!("In that case, follow {RECOVERY_STEPS}."));
+    if report.details.denies_attempt || members.iter().all(|it| it.name != *pod) {
+        lines.push("No running Pod has a record of this failure.".to_owned());
+        lines.push(format!(
+            "If you did not make this edit, follow {RECOVERY_STEPS}."
+        ));
     }
     if failure.cause == Cause::Reload && !has_other_suspect {
         lines.push("If the edit is correct, it needs a restart.".to_owned());
@@ -254,7 +337,10 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         "If the cause was temporary, run kubesup rollout retry{workload} to try the edit again."
     ));
     let files = live_files(report);
-    if changes.is_none_or(|all| all.iter().any(|it| files.contains(&it.config_map))) {
+    let template = report.owner.object().map(|it| it.workload.template);
+    let is_release = group.is_release
+        || (group.stable_template.zip(template)).is_some_and(|(stable, it)| stable.id != it);
+    if is_release && changes.is_none_or(|all| all.iter().any(|it| files.contains(&it.config_map))) {
         lines.extend(live_file_advice(report));
     }
     Some(lines)

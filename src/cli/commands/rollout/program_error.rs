@@ -7,6 +7,7 @@ use kubesup_rollout::ConfigMapRevisionId;
 use kubesup_service::history::{Change, ChangeAction, ChangeResult, HookRun};
 use kubesup_service::open_enum::OpenEnum;
 use kubesup_service::status_body::ConfigurationBody;
+use kubesup_settings::private::HIDDEN;
 use kubesup_settings::{Hook, truncate};
 use kubesup_state::RevisionId;
 
@@ -42,10 +43,16 @@ pub(crate) fn program_error(
     let attempt = last_attempt(history, &revision.to_string());
     let output = last_output(attempt.iter().copied());
     // A later entry only repeats the first error.
-    let mut results = attempt.iter().map(|change| &change.result);
-    let first = results.find(|result| !result.errors.is_empty());
-    let explanation = first.map(|result| explanation(result, reason));
+    let first = attempt.iter().find(|it| !it.result.errors.is_empty());
+    // The error of a reload is kubesup's own message, which is the reason too.
+    let first = first.filter(|it| it.action != ChangeAction::Reconfigure);
+    let explanation = first.map(|it| explanation(&it.result, reason));
     output.or(explanation.map(last_lines)).unwrap_or_default()
+}
+
+/// Returns whether a Pod's history shows an attempt with `revision`.
+pub(super) fn has_attempt(history: &[Change], revision: ConfigMapRevisionId) -> bool {
+    !last_attempt(history, &revision.to_string()).is_empty()
 }
 
 /// Returns the output of the last start that has failed with `revision`. A replay has reloaded that revision since.
@@ -126,7 +133,16 @@ pub(super) fn of_log(log: &str) -> Vec<String> {
     last_lines(lines)
 }
 
-pub(super) fn last_lines(mut lines: Vec<String>) -> Vec<String> {
+/// Keeps one placeholder for each run of hidden lines.
+pub(crate) fn merge_hidden(mut lines: Vec<String>) -> Vec<String> {
+    lines.dedup_by(|line, previous| {
+        previous.trim() == HIDDEN && ["", HIDDEN].contains(&line.trim())
+    });
+    lines
+}
+
+pub(super) fn last_lines(lines: Vec<String>) -> Vec<String> {
+    let mut lines = merge_hidden(lines);
     lines.split_off(lines.len().saturating_sub(MAX_ERROR_LINES))
 }
 
@@ -192,6 +208,12 @@ mod tests {
     }
 
     #[test]
+    fn hidden_lines_become_one_placeholder() {
+        let lines = [HIDDEN, "", HIDDEN, "public", HIDDEN].map(str::to_owned);
+        assert_eq!(last_lines(lines.into()), [HIDDEN, "public", HIDDEN]);
+    }
+
+    #[test]
     fn log_has_each_line_of_program_once() {
         let start = "2027-01-02T08:45:32.491928Z  INFO main process started, PID 7\ntypo\n\
                      2027-01-02T08:45:32.591928Z  WARN the program exited with status 1\n";
@@ -249,6 +271,10 @@ mod tests {
         );
         assert_eq!(
             error("roll_back", "rollback_reason", json!("known")),
+            [""; 0]
+        );
+        assert_eq!(
+            error("reconfigure", "errors", json!(["known, retrying in 1s"])),
             [""; 0]
         );
     }

@@ -7,7 +7,8 @@ use kubesup_rollout::{
     ConfigMapRevision, Group, MemberSummary, Problem, RolloutError, RolloutPhase, Slot, Stage,
     Summary, Update, Verdict, Wait,
 };
-use kubesup_settings::{Settings, printable};
+use kubesup_settings::{ObjectKind, Settings, printable};
+use kubesup_state::rbac;
 use serde_json::{Value, json};
 
 use super::attention::{self, Counts, MAX_LISTED};
@@ -24,6 +25,8 @@ pub(super) struct Report {
     pub(super) summary: Summary,
     /// The current content of the group's ConfigMaps.
     pub(super) latest: ConfigMapRevision,
+    /// The current content of the ConfigMaps that the Pod template names, if it names any.
+    pub(super) of_template: Option<ConfigMapRevision>,
     pub(super) owner: Owner,
     /// The names of the group's Secrets that do not exist.
     pub(super) absent_secrets: Vec<String>,
@@ -64,6 +67,8 @@ pub(super) struct Details {
     pub(super) stable: Option<ConfigMapRevision>,
     /// The error that the program or its hook printed on the failed Pod.
     pub(super) program_error: Vec<String>,
+    /// Whether the failed Pod has responded with a history that lacks the failed revision.
+    pub(super) denies_attempt: bool,
     pub(super) unready: Option<UnreadyPod>,
     /// The names of the binds whose Service has no serving endpoint.
     pub(super) empty_binds: Vec<String>,
@@ -111,6 +116,13 @@ impl Report {
         self.verdict().phase()
     }
 
+    /// Returns whether the settings of the members or of the Pod template name a Secret.
+    pub(super) fn uses_secrets(&self) -> bool {
+        let names_secret = |it: Settings| !rbac::names(&it, ObjectKind::Secret).is_empty();
+        self.summary.group.iter().any(|it| !it.secrets.is_empty())
+            || self.owner.settings().is_some_and(names_secret)
+    }
+
     /// Returns the differences between the stable revision and the latest, or `None` without the stored copy.
     pub(super) fn changed_keys(&self) -> Option<Vec<ChangedKeys>> {
         let stable = self.details.stable.as_ref()?;
@@ -131,6 +143,7 @@ impl Report {
     /// Returns the lines of `--wait`: the warnings, the progress, and the details of a step that has taken `elapsed`.
     pub(super) fn lines(&self, elapsed: Duration) -> Vec<String> {
         let mut lines = self.warning_lines();
+        lines.extend(self.skipped_canary());
         if let Some(pod) = &self.details.unready
             && elapsed >= pod.diagnosis.condition.normal_duration()
         {
@@ -144,6 +157,23 @@ impl Report {
         }
         lines.push(self.progress());
         lines
+    }
+
+    /// Returns why the members are applying the latest revision without a canary.
+    fn skipped_canary(&self) -> Option<String> {
+        let (group, latest) = (self.summary.group.as_ref()?, self.latest.id());
+        let reason = if group.target != latest || group.stable == latest {
+            return None;
+        } else if group.stage == Stage::Promoted {
+            "it was promoted"
+        } else if self.summary.is_reverting() {
+            "it is the previous stable revision"
+        } else {
+            return None;
+        };
+        Some(format!(
+            "revision {latest} skips the canary, because {reason}"
+        ))
     }
 
     /// Returns a rejection that can end by itself, and the members' `rollout-timeout`.
@@ -195,6 +225,11 @@ impl Report {
             Verdict::NoReplicas => {
                 "the workload has no replicas, so no Pod can test an edit".to_owned()
             }
+            Verdict::Unconfirmed(pods) if !self.uses_secrets() => format!(
+                "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed a reload; use a reload \
+                 that confirms, or run kubectl rollout restart",
+                self.summary.members.len()
+            ),
             Verdict::Unconfirmed(pods) => format!(
                 "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed a reload, or have not \
                  checked a changed Secret; use a reload that confirms and a check, or run kubectl rollout restart",

@@ -20,14 +20,16 @@ use kubesup_state::rbac::{self, ROLLOUT_WRITES};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Action, Arguments};
-use super::program_error::{current_error, latest_error, of_log, program_error, start_error};
+use super::program_error::{
+    current_error, has_attempt, latest_error, of_log, program_error, start_error,
+};
 use super::progress::{POLL_INTERVAL, print_new};
 use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
-use crate::commands::group_target::{self, GroupName, GroupTarget};
-use crate::commands::live::{self, Disclosure, Query};
+use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
+use crate::commands::live::{self, Disclosure, Query, without_hidden_end};
 use crate::display::changes::parse_history;
 
 /// The time that a report waits for the response of a Pod.
@@ -158,7 +160,7 @@ impl<'a> SelectedGroup<'a> {
             },
         };
         let names = group.map(|group| group.config_maps.as_slice());
-        let latest = self.read_latest(names.unwrap_or_default(), &owner).await?;
+        let (latest, of_template) = self.read_latest(names.unwrap_or_default(), &owner).await?;
         let workload = owner.object().map(|object| &object.workload);
         let names = group.map(|group| group.secrets.as_slice());
         let (secrets, unreadable) = match self.rollout.read_secrets(names.unwrap_or_default()).await
@@ -182,6 +184,7 @@ impl<'a> SelectedGroup<'a> {
         Ok(Report {
             summary,
             latest,
+            of_template,
             is_large: state.expects_large(workload),
             owner,
             absent_secrets: secrets.map(|it| it.absent).unwrap_or_default(),
@@ -223,14 +226,14 @@ impl<'a> SelectedGroup<'a> {
         }
     }
 
-    /// Reads the group's ConfigMaps. Fails if the Pod template names another ConfigMap that the caller cannot read.
+    /// Reads the group's ConfigMaps, and those that the Pod template names. Fails if the caller cannot read the latter.
     ///
     /// In the gate, the caller has the Pods' permissions, so the new Pods cannot read that ConfigMap either.
     async fn read_latest(
         &self,
         names: &[String],
         owner: &Owner,
-    ) -> Result<ConfigMapRevision, RolloutError> {
+    ) -> Result<(ConfigMapRevision, Option<ConfigMapRevision>), RolloutError> {
         let settings = owner.settings();
         let of_template = settings.map(|settings| rbac::names(&settings, ObjectKind::ConfigMap));
         let of_template = of_template.unwrap_or_default();
@@ -240,12 +243,18 @@ impl<'a> SelectedGroup<'a> {
             .is_err_and(|error| error.kind == ErrorKind::Rejected);
         let is_same =
             names.len() == of_template.len() && names.iter().all(|name| of_template.contains(name));
-        if is_same || of_template.is_empty() {
-            return latest;
+        if of_template.is_empty() {
+            return Ok((latest?, None));
+        }
+        if is_same {
+            return latest.map(|it| (it.clone(), Some(it)));
         }
         let next = self.rollout.read_config_maps(&of_template).await?;
         // A release can remove a ConfigMap from the Role while the previous Pods still name it.
-        if is_forbidden { Ok(next) } else { latest }
+        Ok((
+            if is_forbidden { next.clone() } else { latest? },
+            Some(next),
+        ))
     }
 
     /// Adds the facts that are too expensive for each poll. Omits a fact that the caller cannot read.
@@ -267,6 +276,8 @@ impl<'a> SelectedGroup<'a> {
         report.details.program_error = match (&verdict, group.failure()) {
             (Verdict::Failed, Some(failure)) => {
                 let history = history(&failure.pod).await;
+                report.details.denies_attempt =
+                    !history.is_empty() && !has_attempt(&history, group.target);
                 explain(
                     &failure.pod,
                     program_error(&history, group.target, &failure.reason),
@@ -366,14 +377,6 @@ impl<'a> SelectedGroup<'a> {
             .filter(|(name, _)| named.is_none_or(|pods| pods.contains(name)))
             .max_by_key(|(_, pod)| created(pod))?;
         let settings = report.owner.settings();
-        let uses_secrets = settings
-            .as_ref()
-            .is_some_and(|it| !rbac::names(it, ObjectKind::Secret).is_empty())
-            || report
-                .summary
-                .group
-                .as_ref()
-                .is_some_and(|it| !it.secrets.is_empty());
         // Invalid settings end the container, so they need no longer timeout.
         let timeout = settings.map_or(Duration::MAX, |settings| settings.rollout_timeout);
         let label = object.workload.reference.kind.template_label();
@@ -394,7 +397,7 @@ impl<'a> SelectedGroup<'a> {
         };
         Some(UnreadyPod {
             name: name.clone(),
-            diagnosis: self.diagnose(&cluster, name, pod, uses_secrets).await?,
+            diagnosis: self.diagnose(&cluster, name, pod, report).await?,
             template,
             blocks,
             timeout,
@@ -407,10 +410,10 @@ impl<'a> SelectedGroup<'a> {
         cluster: &Cluster,
         name: &str,
         pod: &Pod,
-        uses_secrets: bool,
+        report: &Report,
     ) -> Option<Diagnosis> {
         if let Some((container, mut diagnosis)) = Diagnosis::of_exit(pod) {
-            let has_secrets = uses_secrets || kubesup_state::pod::has_secrets(pod);
+            let has_secrets = report.uses_secrets() || kubesup_state::pod::has_secrets(pod);
             if has_secrets && self.disclosure == Disclosure::WithoutSecrets {
                 diagnosis.output = self.disclosure.explain(name, vec![HIDDEN.to_owned()]);
                 return Some(diagnosis);
@@ -427,8 +430,10 @@ impl<'a> SelectedGroup<'a> {
                 output: Vec::new(),
             });
         }
-        let mut diagnosis = Diagnosis::of_status(&self.status(name).await?)?;
+        let invalid = PodSettings::of(report.owner.object()?.pod.clone()).invalid_keys();
+        let mut diagnosis = Diagnosis::of_status(&self.status(name).await?, &invalid)?;
         if diagnosis.reason.contains(HIDDEN) {
+            diagnosis.reason = without_hidden_end(&diagnosis.reason).to_owned();
             diagnosis.output.push(HIDDEN.to_owned());
         }
         diagnosis.output = self.disclosure.explain(name, diagnosis.output);
@@ -474,6 +479,21 @@ impl<'a> SelectedGroup<'a> {
         }
         let message = format!("edits do not reach {pod}: {}", causes.join("; "));
         Err(Failure::Query(printable::line(&message).into_owned()))
+    }
+
+    /// Returns why the API server rejects the reports of a large group. Only the Pods know that error.
+    pub(super) async fn report_error(&self, report: &Report) -> Option<String> {
+        // The name of each ConfigMap with reports begins with that of the state.
+        let shard = format!("{}.", self.rollout.object());
+        let available = report.summary.members.iter().filter(|it| it.available);
+        for member in available.take(MAX_NAMED_PODS) {
+            let rollout = self.status(&member.name).await.and_then(|it| it.rollout);
+            let mut errors = rollout.into_iter().flat_map(|it| it.errors);
+            if let Some(error) = errors.find(|it| it.contains(&shard)) {
+                return Some(format!("edits do not reach {}: {error}", member.name));
+            }
+        }
+        None
     }
 
     /// Returns a Pod's response to a query, if the caller may forward the Pod's port.

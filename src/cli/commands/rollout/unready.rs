@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
-use kubesup_lifecycle::status::Phase;
+use kubesup_lifecycle::status::{Phase, health_cause, health_line};
 use kubesup_rollout::TemplateHash;
 use kubesup_service::history::Change;
 use kubesup_service::status_body::{CheckName, StatusBody};
@@ -65,6 +65,8 @@ pub(super) enum Condition {
     Starting,
     /// kubesup has rejected the first configuration, or cannot write or link it.
     Rejected,
+    /// kubesup does not start the program, because the workload's Pod template has an annotation that it cannot use.
+    InvalidTemplate,
     /// The program has exited.
     Down,
     /// The program is starting again after an exit, since this time in Unix seconds.
@@ -74,6 +76,14 @@ pub(super) enum Condition {
 }
 
 impl Condition {
+    /// Returns whether the program has run, so that its image can be a cause.
+    pub(super) fn has_started(self) -> bool {
+        matches!(
+            self,
+            Condition::Starting | Condition::Down | Condition::Restarted(_) | Condition::Exited(_)
+        )
+    }
+
     /// Returns how long the condition can be a part of a normal start, and needs no explanation.
     pub(super) fn normal_duration(self) -> Duration {
         match self {
@@ -86,29 +96,41 @@ impl Condition {
 
 impl Diagnosis {
     /// Returns the first failing readiness check in a `/v1/status` response.
-    pub(super) fn of_status(status: &StatusBody<Change>) -> Option<Diagnosis> {
+    ///
+    /// `invalid_keys` are the errors that the command finds in the current Pod template. They count only if the Pod
+    /// reports one too, because its version of kubesup can have more settings.
+    pub(super) fn of_status(
+        status: &StatusBody<Change>,
+        invalid_keys: &[String],
+    ) -> Option<Diagnosis> {
         let check = status.checks.iter().find(|it| it.required && !it.ok)?;
         let (mut reason, mut output) = (check.reasons.join("; "), None);
-        let condition =
-            if check.name == CheckName::Rendered && !status.configuration.rejections.is_empty() {
-                Condition::Rejected
-            } else if status.phase == Phase::BackingOff {
-                output = last_output(status.last_changes.iter().rev());
-                Condition::Down
-            } else if check.name != CheckName::Healthy {
-                Condition::Waiting
-            } else if let Some(latest) = &status.revisions.latest
-                && let Some(run) = last_crash(&status.last_changes, &latest.id)
-            {
-                reason = format!(
-                    "the program exited with status {}, and is starting again",
-                    run.exit_code?
-                );
-                output = Some(last_lines(run.output.clone()));
-                Condition::Restarted(status.last_transition_at?)
-            } else {
-                Condition::Starting
-            };
+        if let Some(health) = status.health.known() {
+            reason = reason.replacen(&health_line(health, None), &health_cause(health, None), 1);
+        }
+        let names_invalid_key =
+            (reason.split([' ', ';'])).any(|word| invalid_keys.iter().any(|it| it == word));
+        let condition = if check.name == CheckName::Synced && names_invalid_key {
+            Condition::InvalidTemplate
+        } else if check.name == CheckName::Rendered && !status.configuration.rejections.is_empty() {
+            Condition::Rejected
+        } else if status.phase == Phase::BackingOff {
+            output = last_output(status.last_changes.iter().rev());
+            Condition::Down
+        } else if check.name != CheckName::Healthy {
+            Condition::Waiting
+        } else if let Some(latest) = &status.revisions.latest
+            && let Some(run) = last_crash(&status.last_changes, &latest.id)
+        {
+            reason = format!(
+                "the program exited with status {}, and is starting again",
+                run.exit_code?
+            );
+            output = Some(last_lines(run.output.clone()));
+            Condition::Restarted(status.last_transition_at?)
+        } else {
+            Condition::Starting
+        };
         Some(Diagnosis {
             condition,
             reason,
@@ -155,6 +177,7 @@ impl UnreadyPod {
         }
         let timeout = self.timeout;
         match self.diagnosis.condition {
+            Condition::InvalidTemplate => true,
             Condition::Rejected => elapsed >= timeout.min(DOWN_TIMEOUT),
             // The program can depend on a service that was deployed together with it.
             _ if self.blocks == Some(Blocked::Start) => false,

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use kubesup_cluster::rollout::ErrorKind;
-use kubesup_rollout::{Problem, RolloutPhase};
+use kubesup_rollout::{ConfigMapRevisionId, Problem, RolloutPhase};
 use kubesup_settings::printable;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::failure;
+use super::pin::{Pin, Request};
 use super::progress::{POLL_INTERVAL, print_failure, print_new, print_text, quote};
 use super::report::{Owner, Report};
 use super::selected::SelectedGroup;
@@ -28,13 +29,14 @@ pub(super) async fn wait(
     group: &SelectedGroup<'_>,
     started: Instant,
     timeout: Option<Duration>,
+    revision: Option<ConfigMapRevisionId>,
 ) -> Result<i32, Failure> {
-    let mut printed = Vec::new();
+    let (pin, mut printed) = (Pin::new(revision), Vec::new());
     let mut report = match timeout {
-        None => poll(group, started + MIN_OBSERVATION, &mut printed).await?,
+        None => poll(group, pin, started + MIN_OBSERVATION, &mut printed).await?,
         Some(timeout) => {
             let earliest = started + MIN_OBSERVATION.min(timeout / 2);
-            let polling = poll(group, earliest, &mut printed);
+            let polling = poll(group, pin, earliest, &mut printed);
             let Ok(report) = timeout_at(started + timeout, polling).await else {
                 let last = printed.last().map_or("no response", String::as_str);
                 return Err(Failure::Unsuccessful(format!(
@@ -66,6 +68,7 @@ pub(super) async fn wait(
 /// stalled change. The report has an unready Pod only if that Pod has been down for too long.
 async fn poll(
     group: &SelectedGroup<'_>,
+    mut pin: Pin,
     earliest: Instant,
     printed: &mut Vec<String>,
 ) -> Result<Report, Failure> {
@@ -92,6 +95,10 @@ async fn poll(
         interval = report.poll_interval();
 
         let poll = Poll::of(&report);
+        let (is_early, has_result) = (started + read_at < earliest, matches!(poll, Poll::Ended));
+        pin.check(&Request::of(&report), is_early, has_result)
+            .map_err(|mismatch| Failure::Unsuccessful(mismatch.to_string()))?;
+
         let queries = waiter.queries(&poll, started.elapsed());
         if queries.changed_keys {
             Box::pin(announce(group, &mut report)).await?;
@@ -134,7 +141,10 @@ async fn poll(
                 Box::pin(group.explain_silence(&pod, &report.owner)).await?;
                 sleep(interval).await;
             }
-            Next::End(End::TooLarge(problem)) => return Err(Failure::Query(problem)),
+            Next::End(End::TooLarge(problem)) => {
+                let error = Box::pin(group.report_error(&report)).await;
+                return Err(Failure::Query(error.unwrap_or(problem)));
+            }
             Next::End(End::UnreadyPod(pod)) => {
                 report.details.unready = Some(pod);
                 return Ok(report);
