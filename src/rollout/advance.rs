@@ -186,15 +186,14 @@ fn adopt_common_revision(group: &mut Group, seen: &Observation<'_>) {
     }
 }
 
-/// The timer of the stability window that begins when every available member has the target.
+/// The timer of the stability window that begins when every available member has the target, or has ignored it for
+/// `rollout-timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum LastWindow {
-    #[default]
-    Closed,
-    Open {
-        target: ConfigMapRevisionId,
-        since: Duration,
-    },
+pub struct LastWindow {
+    /// The target that every member may take, and when the wait for the silent members ends.
+    spreading: Option<(ConfigMapRevisionId, Duration)>,
+    /// When the window began, and the number of silent members without which it runs.
+    open: Option<(Duration, usize)>,
 }
 
 impl LastWindow {
@@ -207,25 +206,42 @@ impl LastWindow {
             Stage::Promoted => true,
             Stage::Canary | Stage::Repairing | Stage::Failed(_) => false,
         };
-        let has_spread = group.rows.iter().all(|(id, row)| {
-            let is_applying = !row.is_fallback && seen.pods.uses_slot(*id, row);
-            let has_tried = row.revision == target || row.lacks(target);
-            !is_applying && (has_tried || !seen.pods.is_available(*id))
+        if !is_last_step || self.spreading.is_some_and(|(it, _)| it != target) {
+            *self = LastWindow::default();
+        }
+        if !is_last_step {
+            return;
+        }
+        let deadline = seen.now.saturating_add(seen.timeout);
+        let (_, deadline) = *self.spreading.get_or_insert((target, deadline));
+        let mut unfinished = group.rows.iter().filter(|(id, row)| {
+            let is_applying = !row.is_fallback && seen.pods.uses_slot(**id, row);
+            // Only an error of the Pod keeps a proven edit from a member without failing that edit.
+            let is_faulty = group.stage == Stage::Proven && row.lacks(target);
+            is_applying || (row.revision != target && !is_faulty && seen.pods.is_available(**id))
         });
-        let open = |since| LastWindow::Open { target, since };
-        *self = match *self {
-            _ if !is_last_step || !has_spread => LastWindow::Closed,
-            LastWindow::Open { since, .. } if *self == open(since) => open(since),
-            _ => open(seen.now),
+        let count = unfinished.clone().count();
+        // A member that cannot reach the API server stays ready, and would keep the edit open to rollbacks forever.
+        let has_spread = unfinished.all(|(id, row)| {
+            let has_turn = group.stage == Stage::Promoted || seen.with_turn.contains(id);
+            has_turn && deadline <= seen.now && !row.lacks(target)
+        });
+        self.open = match self.open {
+            _ if !has_spread => None,
+            Some((since, silent)) if silent == count => Some((since, silent)),
+            _ => Some((seen.now, count)),
         };
+    }
+
+    /// Returns when the wait for the silent members ends.
+    pub fn timeout_at(self) -> Option<Duration> {
+        self.spreading.map(|(_, at)| at)
     }
 
     /// Returns when a window of this length ends. It starts again when every member has had time to reconnect after an
     /// outage of the API server, because the lack of a failure proves nothing until then.
     pub fn ends_at(self, window: Duration, reconnected_at: Option<Duration>) -> Option<Duration> {
-        let LastWindow::Open { since, .. } = self else {
-            return None;
-        };
+        let (since, _) = self.open?;
         since.max(reconnected_at?).checked_add(window)
     }
 
@@ -234,18 +250,18 @@ impl LastWindow {
         let mut lost = (group.rows.iter())
             .filter(|(id, row)| row.exit_fails && !seen.pods.is_available(**id))
             .map(|(_, row)| row);
-        match (seen.member_wait, &mut self) {
+        match (seen.member_wait, &mut self.open) {
             (MemberWait::EachMember, _) => {
                 if lost.next().is_some() || group.rows.values().any(|row| row.slot.is_some()) {
                     return false;
                 }
             }
-            (MemberWait::Once(delay), LastWindow::Open { since, .. }) => {
+            (MemberWait::Once, Some((since, _))) => {
                 if lost.any(|row| row.revision == group.target) {
-                    *since = since.saturating_add(delay);
+                    *since = since.saturating_add(seen.timeout);
                 }
             }
-            (MemberWait::Once(_), LastWindow::Closed) => {}
+            (MemberWait::Once, None) => {}
         }
         (self.ends_at(seen.window, seen.reconnected_at)).is_some_and(|at| at <= seen.now)
     }
@@ -311,7 +327,7 @@ impl Group {
             && !is_failing
             && latest != self.stable
             && self.common_revision() == Some(self.target)
-            && self.rows.values().any(|row| row.outcome.has_worked())
+            && (self.rows.iter()).any(|(id, row)| row.outcome.has_worked() && is_available(*id))
             && !self.lacks_leader(self.target, is_available)
         {
             self.set_stable(self.target);

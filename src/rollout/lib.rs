@@ -61,11 +61,13 @@
 //!    available, members that have waited that long join the retry, up to a majority, in case it needs a quorum.
 //!    A rejected edit also gets another canary when a rejection of the endpoints ends.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
-//!    arrives in that window. A revision that is the own copy of all members also becomes stable. The window does not
+//!    arrives in that window. After `rollout-timeout`, the window also runs without members that ignore their turn.
+//!    A revision that is the own copy of all members also becomes stable. The window does not
 //!    run during a rolling update or after an undo. After an outage of the API server,
 //!    it starts again when every member has had time to reconnect. If the group elects a leader, the
 //!    revision is not stable until a leader has passed a window with it. Until then, it does not
-//!    become the own copy of a new Pod that has the stable revision's template either.
+//!    become the own copy of a new Pod that has the stable revision's template either. A program that refuses to reload
+//!    the stable revision restarts, if another program has started with that revision.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret of that release. It loads a later change after `rollout-timeout`.
@@ -74,7 +76,7 @@
 //!
 //! A group that wants more than [`MAX_MEMBERS`] Pods becomes *large*: its members keep their rows in reports, and one of
 //! them hands out the slots in waves. `large.rs` describes that. A group that cannot become large applies no edit, but
-//! still undoes a failed or reverted one.
+//! still undoes a failed or reverted one. So does a large group that can have no planner, but without slots.
 //!
 //! A member whose annotations name other ConfigMaps than the state joins after the previous members have left.
 //! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision. A

@@ -188,7 +188,7 @@ impl Member {
             needs_restart: None,
             has_failed_promotion: false,
             since: Since::default(),
-            last_window: LastWindow::Closed,
+            last_window: LastWindow::default(),
         }
     }
 
@@ -363,6 +363,7 @@ impl Member {
                 self.fault.as_ref().map(|fault| fault.retry_at),
                 self.window_ends_at(),
                 self.leader_verified_at(),
+                self.last_window.timeout_at(),
                 self.last_window_ends_at(),
                 self.long_drain_at(),
                 self.left_behind_at(),
@@ -516,6 +517,7 @@ impl Member {
         self.has_failed_promotion &= !self.peer_view().is_some_and(PeerView::has_verified_leader)
             && !self.has_led_for_window(now);
         self.track_replacement(now);
+        self.track_unplanned_return(now);
         self.track_slot(now);
         let is_left_behind = self.state.returning() == Some(ReturnRestart::WithSlot)
             && self.is_down()
@@ -588,7 +590,7 @@ impl Member {
 
     /// Makes the transitions that keep the attempted revision.
     fn settle(&mut self, now: Duration) {
-        if is_due(self.return_restarts_at(), now)
+        if (is_due(self.return_restarts_at(), now) || self.refuses_started_revision())
             && let Some(attempt) = self.state.attempt_mut()
         {
             attempt.spec.needs_start = true;

@@ -18,6 +18,7 @@ mod restarts;
 mod reverts;
 mod rules;
 mod starts;
+mod stragglers;
 
 use std::time::Duration;
 

@@ -2,6 +2,7 @@
 //!
 //! The rules are the same for groups of any size. Each intended difference is a field of the [`Observation`].
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::{ConfigMapRevisionId, Group, Load, PodId, Row, StableTemplate, Workload};
@@ -43,6 +44,10 @@ pub struct Observation<'a> {
     /// When every member has had time to reconnect after the last outage of the API server. `None` during an outage.
     pub reconnected_at: Option<Duration>,
     pub member_wait: MemberWait,
+    /// The `rollout-timeout`.
+    pub timeout: Duration,
+    /// The members for whose change the group has room. Such a member finishes it, unless the member is *silent*.
+    pub with_turn: BTreeSet<PodId>,
 }
 
 /// The condition of each Pod.
@@ -72,8 +77,8 @@ pub struct Witness {
 pub enum MemberWait {
     /// It waits for each slot and each unavailable member, until the [`Roster`](crate::roster::Roster) ends that wait.
     EachMember,
-    /// It waits this long for all unavailable members together, because some node of a large group is always down.
-    Once(Duration),
+    /// It waits one timeout for all unavailable members together, because some node of a large group is always down.
+    Once,
 }
 
 impl Observation<'_> {

@@ -69,6 +69,8 @@ impl Default for Case {
             window: SETTINGS.stability_window,
             reconnected_at: Some(Duration::ZERO),
             member_wait: MemberWait::EachMember,
+            timeout: SETTINGS.timeout,
+            with_turn: [].into(),
         };
         Case {
             group,
@@ -81,7 +83,7 @@ impl Default for Case {
 
 impl Case {
     fn as_planner(&mut self) -> &mut Case {
-        self.seen.member_wait = MemberWait::Once(SETTINGS.timeout);
+        self.seen.member_wait = MemberWait::Once;
         self.seen.has_other_writers = false;
         self
     }
@@ -98,6 +100,21 @@ impl Case {
     fn loses(&mut self, pod: &str) -> &mut Case {
         self.unavailable.push(PodId::of(pod));
         self
+    }
+
+    /// An available member still has `A`.
+    fn is_behind(&mut self, pod: &str) -> &mut Case {
+        self.group.rows.insert(PodId::of(pod), stable_row());
+        self
+    }
+
+    fn has_turn(&mut self, pod: &str) -> &mut Case {
+        self.seen.with_turn.insert(PodId::of(pod));
+        self
+    }
+
+    fn row(&mut self, pod: &str) -> &mut Row {
+        self.group.rows.get_mut(&PodId::of(pod)).unwrap()
     }
 
     /// An unavailable member restarts with its own copy.
@@ -132,12 +149,13 @@ impl Case {
 
     /// Advances the group once in each second, and returns it after each.
     fn groups(&self) -> impl Iterator<Item = Group> {
-        let (mut group, mut last_window) = (self.group.clone(), LastWindow::Closed);
+        let (mut group, mut last_window) = (self.group.clone(), LastWindow::default());
         (0..1000).map(move |second| {
             let seen = Observation {
                 now: Duration::from_secs(second),
                 pods: &self.unavailable,
                 witnesses: self.seen.witnesses.clone(),
+                with_turn: self.seen.with_turn.clone(),
                 workload: Some(&self.workload),
                 ..self.seen
             };
@@ -168,6 +186,13 @@ fn target_becomes_stable_after_observed_wait() {
         ("planner, two lost Pods", |c| _ = c.as_planner().loses(THIRD).loses(PEER), Some(330)),
         ("member, unrelated slot", |c| _ = c.has_unrelated_slot(), None),
         ("planner, unrelated slot", |c| _ = c.as_planner().has_unrelated_slot(), Some(30)),
+        ("waiting member", |c| _ = c.is_behind(THIRD), None),
+        ("silent member", |c| _ = c.is_behind(THIRD).has_turn(THIRD), Some(330)),
+        ("silent and waiting members", |c| _ = c.is_behind(THIRD).has_turn(THIRD).is_behind(PEER), None),
+        ("silent member, promotion", |c| _ = c.is_behind(THIRD).stage(Stage::Promoted), Some(330)),
+        ("rejecting member, promotion", |c| c.is_behind(THIRD).stage(Stage::Promoted).row(THIRD).load = Load::Rejected(B.id()), None),
+        ("planner, slot", |c| c.as_planner().row(THIRD).slot = Some(Slot::Reload), None),
+        ("planner, slot of a silent member", |c| c.as_planner().has_turn(THIRD).row(THIRD).slot = Some(Slot::Reload), Some(330)),
     ]);
 }
 
@@ -177,7 +202,7 @@ fn trial_ends_only_for_observed_target() {
     let is_proven = |case: &Case| {
         let mut group = case.group.clone();
         group.stage = Stage::Canary;
-        advance(&mut group, &case.seen, &mut LastWindow::Closed, |_| {});
+        advance(&mut group, &case.seen, &mut LastWindow::default(), |_| {});
         group.stage == Stage::Proven
     };
     assert_table(is_proven, &[
@@ -221,8 +246,9 @@ fn fallback_from_release_keeps_stable_template() {
 fn next_edit_makes_working_target_stable() {
     let stable = |case: &Case| {
         let (mut group, witnesses) = (case.group.clone(), case.seen.witnesses.clone());
-        let seen = Observation { fresh_latest: Some(C.id()), witnesses, ..case.seen };
-        advance(&mut group, &seen, &mut LastWindow::Closed, |_| {});
+        let with_turn = [].into();
+        let seen = Observation { fresh_latest: Some(C.id()), witnesses, with_turn, ..case.seen };
+        advance(&mut group, &seen, &mut LastWindow::default(), |_| {});
         Revision::of(group.stable)
     };
     assert_table(stable, &[

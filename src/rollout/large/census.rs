@@ -84,6 +84,18 @@ impl Entry {
         }
     }
 
+    /// Returns whether the member has given up its slot to ask for another permit, but has not finished its change.
+    pub fn is_changing(&self) -> bool {
+        let is_unfinished = |report: &Report| match report.row.slot {
+            Some(Slot::Restart) => !report.wants.is_empty(),
+            Some(Slot::Reload) => report.wants.iter().any(|it| it.access == Access::Repair),
+            None => false,
+        };
+        self.presence != Presence::Terminating
+            && self.report.as_deref().is_some_and(is_unfinished)
+            && !self.is_overdue()
+    }
+
     /// Returns whether the member is available, and stays so unless a wave admits it.
     pub fn is_serving(&self) -> bool {
         let is_down = self.report.as_ref().is_some_and(|report| {
@@ -123,6 +135,11 @@ impl Entry {
     /// Returns whether the member may still be running.
     pub fn is_responsive(&self) -> bool {
         self.ignored_waves < MAX_IGNORED_WAVES
+    }
+
+    /// Returns whether the member has ignored its waves, or has stopped reporting during its change.
+    pub fn is_silent(&self) -> bool {
+        !self.is_responsive() || (self.is_busy() && self.is_overdue())
     }
 }
 

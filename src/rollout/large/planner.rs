@@ -389,8 +389,7 @@ impl Planner {
             // A promoted edit ends only if it works on some member, which then claims the role.
             working_rows(group, situation.census).any(|row| row.revision == group.target)
         } else {
-            (group.phase() == RolloutPhase::Progressing && !is_held)
-                || self.last_window != LastWindow::Closed
+            group.phase() == RolloutPhase::Progressing && !is_held
         };
         // A paused update can last forever. Its next Pod asks for a planner.
         let is_releasing = match situation.workload.update {
@@ -528,7 +527,8 @@ fn end_large_group(
     let must_shrink = census.running().any(needs_peers);
     let is_small =
         state.limit.is_far_above(size) || (must_shrink && !state.limit.is_exceeded_by(replicas));
-    if !is_small || situation.wave.is_some() || census.any(Entry::is_busy) {
+    let is_quiet = situation.wave.is_none() && !census.any(|it| it.is_busy() || it.is_changing());
+    if !is_small || !is_quiet {
         return None;
     }
     let mut small = group.clone();

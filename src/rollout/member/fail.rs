@@ -166,7 +166,12 @@ impl Member {
             .saturating_add(timeout);
         match (attempt.milestone, attempt.in_use_since, self.since.live) {
             // A Pod that keeps switching between ready and unready would never get a verdict.
-            (PodMilestone::Begun | PodMilestone::Worked, Some(in_use_since), Some(live)) => {
+            (PodMilestone::Begun | PodMilestone::Worked, Some(mut in_use_since), Some(live)) => {
+                // After a slow check, the verdict must still precede the choice of another canary.
+                if attempt.prior_health == PriorHealth::Working && self.is_witness() {
+                    let margin = self.config.settings.stability_window / 2;
+                    in_use_since = in_use_since.min(attempt.since.saturating_add(margin));
+                }
                 Some(deadline.min(in_use_since.max(live).saturating_add(timeout)))
             }
             _ => Some(deadline),

@@ -8,15 +8,18 @@
 //! | `report` | The member's report, and the slot that it takes from a wave. |
 //! | `requests` | When the member sends each request, and its few writes to the state. |
 //! | `role` | When the member becomes the planner. |
+//! | `unplanned` | When the member leaves an edit, if the group can have no planner. |
 
 mod report;
 mod requests;
 mod role;
+mod unplanned;
 
 use std::time::Duration;
 
 use self::requests::Pacer;
 use self::role::Concern;
+use self::unplanned::UnplannedReturn;
 use super::Member;
 use crate::client::{StateWrite, Watch};
 use crate::large::{Access, Planner, PlannerRole, Reporter};
@@ -45,6 +48,7 @@ pub struct Large {
     concerns: Vec<(Concern, u64)>,
     /// When the member last held a slot for a change to its Secrets.
     loaded_secrets_at: Option<Duration>,
+    unplanned: Option<UnplannedReturn>,
 }
 
 /// One term as the planner.
@@ -68,8 +72,6 @@ enum WorkloadWatch {
     Stopped {
         /// The workload that owns this Pod.
         reference: Option<WorkloadRef>,
-        /// Whether the Pod was already terminating.
-        is_final: bool,
     },
 }
 
@@ -86,6 +88,7 @@ impl Large {
             awaits_planner_response: false,
             concerns: Vec::new(),
             loaded_secrets_at: None,
+            unplanned: None,
         }
     }
 
@@ -221,7 +224,9 @@ impl Member {
         let published = waves.overview.workload.clone();
         let is_vacant = waves.planner == PlannerRole::Vacant;
         // Without its report, a member can only leave a large group, and must notice when that becomes possible.
-        let is_needed = self.is_report_forbidden();
+        // Only the Pods that it deletes can notice that the workload of an idle group has been scaled down, and the
+        // status of a DaemonSet shows that only after the deletion.
+        let is_needed = self.is_report_forbidden() || (self.local.terminating && is_vacant);
         let own = match self.large.workload.clone() {
             // The first start must know whether this Pod belongs to a release that no planner has seen yet.
             WorkloadWatch::Starting if self.owner.is_none() => return,
@@ -241,19 +246,11 @@ impl Member {
                 self.large.workload = WorkloadWatch::Stopped {
                     reference: matches!(owner, Owner::Known(_))
                         .then(|| published.reference.clone()),
-                    is_final: self.local.terminating,
                 };
                 None
             }
-            WorkloadWatch::Stopped {
-                reference,
-                is_final,
-            } => {
-                // Only the Pods that it deletes can notice that the workload of an idle group has been scaled down.
-                let may_be_scaled = self.local.terminating && is_vacant && !is_final;
-                if reference
-                    .is_some_and(|it| it != published.reference || is_needed || may_be_scaled)
-                {
+            WorkloadWatch::Stopped { reference } => {
+                if reference.is_some_and(|it| it != published.reference || is_needed) {
                     self.large.workload = WorkloadWatch::Starting;
                 }
                 None

@@ -1,10 +1,11 @@
 //! Collects the [`Observation`] with which a member of a small group advances it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Member;
+use super::{Member, MemberState};
 use crate::advance::{LastWindow, MemberWait, Observation, Success, Witness};
-use crate::{ConfigMapRevisionId, Group, StableTemplate};
+use crate::{ConfigMapRevisionId, Group, PodId, StableTemplate};
 
 impl Member {
     /// Returns the member's observation. `group` can already have the changes of the next write.
@@ -32,7 +33,21 @@ impl Member {
             window: self.config.settings.stability_window,
             reconnected_at: self.reconnection.ends_at(),
             member_wait: MemberWait::EachMember,
+            timeout: self.config.settings.timeout,
+            with_turn: self.members_with_turn(group),
         }
+    }
+
+    /// Returns the members that could take a slot for the target now. The room of this member applies to each of them.
+    fn members_with_turn(&self, group: &Group) -> BTreeSet<PodId> {
+        let needs_no_restart = self.local.started_with != self.attempted()
+            && matches!(&self.state, MemberState::Trying { previous: Some(it), .. } if it.id() == group.stable);
+        let has_room = group.rows.values().all(|row| row.slot.is_none())
+            && (needs_no_restart || self.room(group).has_spare_member);
+        if !has_room || self.is_down() || self.is_oversized() || self.is_below_floor(group) {
+            return BTreeSet::new();
+        }
+        group.rows.keys().copied().collect()
     }
 
     fn witness(&self) -> Option<Witness> {
@@ -80,7 +95,7 @@ impl Member {
 
     /// Follows the last window of a small group. That of a large group belongs to the planner.
     pub(super) fn track_last_window(&mut self, now: Duration) {
-        let mut last_window = LastWindow::Closed;
+        let mut last_window = LastWindow::default();
         if let (Some(group), false) = (self.group(), self.is_large()) {
             last_window = self.last_window;
             last_window.track(group, &self.observe(group, now));

@@ -71,6 +71,8 @@ pub enum Exemption {
     Unlisted,
     /// The state has been unable to provide a slot for `rollout-timeout`.
     Overdue,
+    /// The member leaves a failed or reverted edit in a large group that can have no planner.
+    Unplanned,
 }
 
 /// The reason why a member takes a slot, or uses its slot for another change.
@@ -181,6 +183,10 @@ pub fn exemption(need: Need, facts: &Facts, is_overdue: bool) -> Option<Exemptio
     }
     let is_failing = facts.health == MemberHealth::Failing;
     match need {
+        Need::Revision(revision) if facts.unplanned_return == Some(revision) => {
+            Some(Exemption::Unplanned)
+        }
+        Need::Restart if facts.unplanned_return.is_some() => Some(Exemption::Unplanned),
         Need::Restart | Need::Secrets if is_overdue => Some(Exemption::Overdue),
         Need::Restart if !facts.is_listed => Some(Exemption::Unlisted),
         Need::Restart if facts.returning == Some(ReturnRestart::Immediately) => {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Member;
 use super::state::ContainerHistory;
-use crate::{ConfigMapRevision, ConfigMapRevisionId, Group, MemberHealth, Stage};
+use crate::{Cause, ConfigMapRevision, ConfigMapRevisionId, Group, MemberHealth, Stage};
 
 /// The delay between an edit and its first slot.
 /// Helm and kubectl apply the ConfigMaps of a release before its workload.
@@ -120,6 +120,19 @@ impl Member {
             return false;
         };
         self.latest() == Some(group.target) && group.is_undone(workload)
+    }
+
+    /// Returns whether the program refuses to reload the stable revision, although other programs have started with it
+    /// and work with the same Secrets. A stable revision cannot fail, so only a restart brings this member up to date.
+    pub(super) fn refuses_started_revision(&self) -> bool {
+        let (Some(group), Some(attempt)) = (self.group(), self.state.attempt()) else {
+            return false;
+        };
+        self.cause() == Some(Cause::Reload)
+            && !attempt.has_worked()
+            && attempt.revision() == group.stable
+            && group.starts.last == Some(group.stable)
+            && (group.stable_context).is_some_and(|it| Some(it) == group.context())
     }
 
     /// Returns whether this member has an edit that has failed or was reverted.

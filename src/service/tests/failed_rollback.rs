@@ -18,7 +18,7 @@ fn unhealthy_program_restarts_once_and_reports_edit() {
     pod.run(40);
     assert_eq!((pod.running(), pod.starts.len()), ("Good-0", 2));
     let errors = pod.simulator.service.snapshot().config_errors.join("\n");
-    assert!(errors.contains("health is CRITICAL"), "{errors}");
+    assert!(errors.contains("failed its health check"), "{errors}");
 }
 
 #[test]

@@ -6,10 +6,12 @@ use kubesup_rollout::{Problem, SHARDS, Stage, Summary};
 
 use crate::secs;
 use crate::world::Edit::{self, ListsPeers, NeedsV2, New, Newer, Old, Rejected, Typo, Unhealthy};
-use crate::world::{Access, CHART, Change, Channel, Image, Reload, SETUP, Setup, Strategy, World};
+use crate::world::{
+    Access, CHART, Change, Channel, Image, ProbeTarget, Reload, SETUP, Setup, Strategy, World,
+};
 
 /// A group that is large above six Pods, and small again below five.
-const DOZEN: Setup = Setup {
+pub const DOZEN: Setup = Setup {
     replicas: 12,
     size_limit: Some(6),
     window: secs(10),
@@ -18,7 +20,7 @@ const DOZEN: Setup = Setup {
 };
 
 /// The same group while it is small.
-const FOUR: Setup = Setup {
+pub const FOUR: Setup = Setup {
     replicas: 4,
     ..DOZEN
 };
@@ -38,7 +40,7 @@ fn large(setup: Setup) -> World {
 }
 
 /// Returns the Pods whose programs have loaded the edit.
-fn loaders(world: &World, edit: Edit) -> Vec<usize> {
+pub fn loaders(world: &World, edit: Edit) -> Vec<usize> {
     let pods = world.active().filter(|(_, pod)| pod.loaded() == Some(edit));
     pods.map(|(index, _)| index).collect()
 }
@@ -499,6 +501,75 @@ fn status_shows_lost_shard_permission() {
     assert_eq!(summary.problems, []);
 }
 
+/// Returns a group in which no planner can work any more, after half of the Pods have loaded an edit.
+fn without_planner(reload: Reload, lose_permission: fn(&mut World)) -> World {
+    let mut world = large(Setup { reload, ..DOZEN });
+    world.change(Change::Edit(New));
+    world.within(90, |it| loaders(it, New).len() > 6);
+    lose_permission(&mut world);
+    world
+}
+
+fn forbid_shards(world: &mut World) {
+    world.shards.is_forbidden = true;
+}
+
+#[test]
+fn failed_edit_rolls_back_without_shard_permission() {
+    for reload in [Reload::Confirming, Reload::Restart] {
+        let mut world = without_planner(reload, forbid_shards);
+        world.run(100);
+        world.change(Change::Exit(world.log.selectors(New)[0]));
+        world.within(90, |it| it.all_run(Old));
+        // Without slots, the budget of three holds only on average.
+        assert!(world.log.fewest_working >= Some(8));
+        world.shards.is_forbidden = false;
+        world.assert_settles(Failed, Old);
+    }
+}
+
+#[test]
+fn revert_needs_no_planner() {
+    let losses: [fn(&mut World); 3] = [
+        forbid_shards,
+        |it| it.change(Change::HideWorkload),
+        // No planner is left to notice the loss.
+        |it| {
+            forbid_shards(it);
+            it.change(Change::ForceDelete(it.planner().unwrap()));
+        },
+    ];
+    for lose_permission in losses {
+        let mut world = without_planner(Reload::Confirming, lose_permission);
+        world.run(5);
+        world.change(Change::Edit(Old));
+        world.within(120, |it| it.all_run(Old));
+        world.change(Change::Edit(Newer));
+        world.run(200);
+        assert!(world.all_run(Old));
+    }
+}
+
+#[test]
+fn idle_group_shrinks_although_pods_exit_quickly() {
+    for (from, to) in [(12, 4), (5, 4), (12, 1)] {
+        let mut world = large(DOZEN);
+        world.change(Change::Scale(from));
+        world.run(60);
+        assert!(world.state.is_large() && world.planner().is_none());
+        world.change(Change::Scale(to));
+        for _ in to..from {
+            let active: Vec<_> = world.active().map(|(index, _)| index).collect();
+            world.within(1, |it| it.active().count() < active.len());
+            let is_deleted = |pod: &usize| world.active().all(|(index, _)| index != *pod);
+            let deleted = active.into_iter().find(is_deleted).unwrap();
+            world.schedule(secs(1) / 4, Change::ForceDelete(deleted));
+        }
+        world.within(10, |it| !it.state.is_large());
+        world.assert_settles(Complete, Old);
+    }
+}
+
 #[test]
 fn group_that_lists_peers_keeps_revision_and_all_members() {
     let mut world = World::new(Setup {
@@ -590,6 +661,37 @@ fn planner_resigns_while_edit_waits_for_user() {
     world.change(Change::Promote);
     world.run(200);
     assert_eq!(world.planner(), None);
+}
+
+#[test]
+fn planner_resigns_after_promotion_of_rejected_edit() {
+    let mut world = large(DOZEN);
+    world.change(Change::Edit(Rejected));
+    world.within(30, |it| it.group().failure().is_some());
+    world.change(Change::Promote);
+    world.run(120);
+    assert_eq!(world.planner(), None);
+}
+
+/// The members that restart for endpoints begin to wait for the edit while they drain.
+#[test]
+fn budget_holds_during_scale_down() {
+    for replicas in [3, 6] {
+        for delay in 0..8 {
+            let mut world = large(Setup {
+                reload: Reload::Restart,
+                has_binds: true,
+                probe_target: ProbeTarget::Port,
+                budget: Count(2),
+                ..DOZEN
+            });
+            world.change(Change::Edit(New));
+            world.replace_backends();
+            world.run(delay);
+            world.change(Change::Scale(replicas));
+            world.run(30);
+        }
+    }
 }
 
 #[test]

@@ -605,3 +605,34 @@ fn refused_edit_is_retried_every_ten_minutes() {
     assert!((12..=14).contains(&world.log.selectors(Typo).len()));
     assert_eq!(world.log.fewest_working, Some(1));
 }
+
+/// Seed 1002339. The canary's role expired just before its verdict.
+#[test]
+fn unready_canary_fails_edit_after_slow_check() {
+    let mut world = World::new(Setup {
+        window: secs(10),
+        check_time: secs(12),
+        ..BASE
+    });
+    world.change(Change::Edit(Unready));
+    world.within(30, |it| !it.log.selectors(Unready).is_empty());
+    world.setup.check_time = Duration::ZERO;
+    world.assert_settles(Failed, Old);
+    assert_eq!(world.log.selectors(Unready).len(), 1);
+}
+
+/// Seed 1007216. A failure of the fix returned the Pods to the edit with which none was available.
+#[test]
+fn fix_does_not_make_unready_edit_stable() {
+    let mut world = World::new(BASE);
+    world.change(Change::Edit(Unready));
+    world.run(1);
+    world.change(Change::Promote);
+    world.within(10, |it| it.working().count() == 0);
+    world.run(1);
+    let stable = world.group().stable;
+    world.change(Change::Edit(New));
+    world.run(1);
+    assert_eq!(world.group().stable, stable);
+    world.assert_settles(Complete, New);
+}

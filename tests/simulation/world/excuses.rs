@@ -40,8 +40,6 @@ pub enum Excuse {
     UnconfirmedReload,
     /// A program that silently ignores its files also ignores the role in them.
     IgnoredRole,
-    /// New Pods have started with an edit that the other Pods cannot reload.
-    StartOnlyEdit,
     /// A revision passes kubesup's checks at first, so it can be the rollback target although it is harmful.
     UndetectedHarm,
     /// A rolling update has completed with an edit that harms only the leader, and that no check hook rejects.
@@ -96,7 +94,6 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
             TrueSuccess,
         ],
     ),
-    (Excuse::StartOnlyEdit, 1, &[Converges, UpToDate]),
     (
         Excuse::UndetectedHarm,
         16,
@@ -150,14 +147,7 @@ const EXCUSES: &[(Excuse, usize, &[Guarantee])] = &[
     (
         Excuse::NoSurvey,
         0,
-        &[
-            Recovers,
-            RollsBack,
-            ServesGoodEdit,
-            UpToDate,
-            Converges,
-            Idle,
-        ],
+        &[Recovers, ServesGoodEdit, UpToDate, Converges, Idle],
     ),
 ];
 
@@ -312,12 +302,6 @@ impl World {
                 .filter_map(Pod::program)
                 .any(|it| it.has_ignored_role),
             Excuse::UntestedLeader => self.active().any(|(_, it)| self.has_untested_release(it)),
-            Excuse::StartOnlyEdit => {
-                setup.has_canary
-                    && latest == Edit::StartOnly
-                    && !self.is_applicable(latest)
-                    && self.working().any(|it| it.loaded() == Some(latest))
-            }
             // A program that cannot start with the edit must start with the stable revision instead.
             Excuse::NoWitness
                 if setup.has_canary && matches!(latest, Edit::Typo | Edit::ReloadOnly) =>

@@ -12,6 +12,7 @@ pub fn observe<'a>(group: &Group, situation: &Situation<'a>, host: &Host<'_>) ->
     let next_target = host.fresh_latest.unwrap_or(group.target);
     let missing = (workload.replicas).saturating_sub(census.count(Entry::is_available));
     let windows = group.rows.values().map(|row| row.settings.stability_window);
+    let silent = census.entries().filter(|entry| entry.is_silent());
     let witness = |row: &Row| {
         let template = match row.template_hash {
             Some(hash) if !situation.is_updating() => Some(StableTemplate {
@@ -44,7 +45,9 @@ pub fn observe<'a>(group: &Group, situation: &Situation<'a>, host: &Host<'_>) ->
         may_be_fixed: false,
         window: windows.max().unwrap_or(host.settings.stability_window),
         reconnected_at: host.reconnected_at,
-        member_wait: MemberWait::Once(host.settings.timeout),
+        member_wait: MemberWait::Once,
+        timeout: host.settings.timeout,
+        with_turn: silent.map(|entry| entry.id).collect(),
     }
 }
 

@@ -4,7 +4,7 @@ use super::Situation;
 use super::trial::Trial;
 use crate::large::census::Entry;
 use crate::large::{Access, Permit, Wave};
-use crate::{Canary, ConfigMapRevisionId, Group, PodId, RolloutPhase, Stage};
+use crate::{Canary, ConfigMapRevisionId, Group, PodId, Stage};
 
 /// Selects members.
 type Filter<'a> = &'a dyn Fn(&Entry) -> bool;
@@ -142,7 +142,7 @@ impl Scheduler<'_> {
             return Some(permit.access);
         }
         let is_rolling_out = edit == Some(group.target)
-            && group.phase() == RolloutPhase::Progressing
+            && group.can_fail(group.target)
             && !self.situation.is_updating()
             && !self.situation.is_harmed
             && !group.is_undone(self.situation.workload);
@@ -225,7 +225,7 @@ impl Scheduler<'_> {
             Access::Alone if are_restarts_scarce && busy == 0 => reloads.min(1),
             // The controller deletes the next Pod as soon as enough Pods are available.
             Access::Restart if !self.situation.is_updating() => {
-                free.min((serving + budget).saturating_sub(desired))
+                reloads.min((serving + budget).saturating_sub(desired))
             }
             Access::Reload | Access::Alone | Access::Restart => 0,
         }
@@ -238,10 +238,6 @@ impl Scheduler<'_> {
         };
         let has_edit = row.exit_fails && Some(row.revision) == edit;
         let is_lost = !entry.is_available() && (has_edit || report.has_untested_secrets);
-        // A member that asks for another permit during its restart has given up its slot, but is still restarting.
-        let is_changing = row.slot.is_some()
-            && report.wants.iter().any(|it| it.access == Access::Repair)
-            && !entry.is_overdue();
-        !entry.is_busy() && (is_lost || is_changing)
+        !entry.is_busy() && (is_lost || entry.is_changing())
     }
 }

@@ -140,7 +140,7 @@ fn second_silent_canary_stops_edit() {
 fn timeout_frees_no_budget() {
     for behavior in [Behavior::Disconnects, Behavior::LosesNode] {
         let mut fleet = edited(SMALLER);
-        fleet.run_until(100, |it| it.group().stage == Stage::Proven);
+        fleet.run_until(100, |it| it.count_with("B") > SMALLER / 10);
         fleet.change_every(1, |pod| {
             if pod.report.row.is_fallback {
                 pod.behavior = behavior;
@@ -189,9 +189,24 @@ fn frozen_member_delays_no_other_member() {
     let lowest = fleet.pods.iter_mut().skip(1).min_by_key(|pod| pod.peer.id);
     lowest.unwrap().behavior = Behavior::Frozen;
     fleet.run_until(150, |it| it.count_with("B") == SMALLER - 1);
-    fleet.run(400);
+    fleet.run(290);
+    assert!(!fleet.is_stable("B"));
+    fleet.run_until(60, |it| it.is_stable("B"));
+    fleet.run_until(20, Fleet::has_resigned);
     assert_eq!(fleet.verdict(), Verdict::Progressing);
     assert!(matches!(fleet.summary().waiting, Some(Wait::Claim(pods)) if pods.len() == 1));
+}
+
+#[test]
+fn silent_slot_holder_delays_stable_revision_once() {
+    let mut fleet = edited(SMALLER);
+    fleet.run_until(100, |it| it.count_with("B") > SMALLER / 10);
+    let mut behind = fleet.pods.iter_mut().filter(|it| it.report.row.is_fallback);
+    behind.next_back().unwrap().behavior = Behavior::Disconnects;
+    fleet.run(330);
+    assert!(!fleet.is_stable("B"));
+    fleet.run_until(90, |it| it.is_stable("B"));
+    assert!(matches!(fleet.summary().waiting, Some(Wait::Slots(pods)) if pods.len() == 1));
 }
 
 /// A member is down during its restart, so it reports that it wants the edit. That gives up its slot.
@@ -213,6 +228,28 @@ fn restarting_members_that_want_edit_use_budget() {
     }
     fleet.run(120);
     assert!(fleet.count_with("B") <= SMALLER / 10);
+}
+
+/// After a scale-down, the surplus Pods are still available, and the group is about to become small.
+#[test]
+fn restarting_members_that_want_edit_outlast_scale_down() {
+    for remaining in [SMALLER, 120] {
+        let mut fleet = edited(SMALLER);
+        fleet.set_budget(MaxUnavailable::Count(1));
+        let pod = &mut fleet.pods[7];
+        pod.die();
+        pod.report.row.slot = Some(Slot::Restart);
+        pod.report.wants = vec![Permit {
+            access: Access::Restart,
+            edit: Some(revision("B").id()),
+        }];
+        fleet.store(7);
+        fleet.pods.truncate(remaining);
+        fleet.workload.replicas = 120;
+        fleet.run(60);
+        assert!(fleet.state.is_large());
+        assert_eq!(fleet.count_with("B"), 0);
+    }
 }
 
 #[test]
@@ -331,6 +368,14 @@ fn planner_resigns_promptly_although_dead_member_is_behind() {
     fleet.pods[7].die();
     fleet.run_until(180, |it| it.is_stable("B"));
     fleet.run_until(10, Fleet::has_resigned);
+}
+
+#[test]
+fn planner_resigns_if_no_member_applies_promoted_edit() {
+    let mut fleet = edited(SMALLER);
+    fleet.run(2);
+    fleet.state = fleet.state.promote().unwrap();
+    fleet.run_until(30, Fleet::has_resigned);
 }
 
 #[test]

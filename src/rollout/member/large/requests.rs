@@ -159,12 +159,13 @@ impl Member {
     }
 
     /// Returns the times at which a decision about a large group can change without an input.
-    pub(in crate::member) fn large_deadlines(&self, now: Duration) -> [Option<Duration>; 5] {
+    pub(in crate::member) fn large_deadlines(&self, now: Duration) -> [Option<Duration>; 6] {
         [
             self.large.pacer.due,
             self.large.pacer.retry_at,
             self.lease_ends_at(),
             self.secrets_tested_at(),
+            self.large.unplanned_return_at(),
             self.survey_at(now),
         ]
     }

@@ -146,8 +146,9 @@ impl Member {
             PlannerRole::Wanted => true,
             PlannerRole::Held { .. } => is_due(self.lease_ends_at(), now),
         };
-        // A member that cannot write its report probably cannot read those of the others either.
-        if !claims || self.is_report_forbidden() {
+        // A member that cannot write its report probably cannot read those of the others either, so it claims the role
+        // only to publish that.
+        if !claims || (self.is_report_forbidden() && self.lacks_planner()) {
             return None;
         }
         next.claim(self.config.long_id);
@@ -172,6 +173,10 @@ impl Member {
 
     /// Returns how long this member lets others go first, if many of them want to make the same write.
     pub(super) fn herd_delay(&self) -> Duration {
+        // The container can exit at any moment, and no remaining member may know about the change.
+        if self.local.terminating {
+            return Duration::ZERO;
+        }
         let replicas = self.group_size().max(1);
         let term = self.waves().map_or(0, |waves| waves.term);
         let mut rank = (self.config.long_id.lot(term, replicas) + 1).ilog2();

@@ -71,13 +71,16 @@ pub struct Facts {
     /// The target, if the user has promoted it.
     pub promoted: Option<ConfigMapRevisionId>,
     pub floor: SecretFloor,
+    /// The revision to which the member returns now, because no planner can open a wave for that.
+    pub unplanned_return: Option<ConfigMapRevisionId>,
 }
 
 /// Whether the rollout state can provide a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateAccess {
     Usable,
-    /// The state cannot be read or written, describes other ConfigMaps, or the group is too large.
+    /// The state cannot be read or written, describes other ConfigMaps, or the group is too large or can have no
+    /// planner.
     Unusable {
         /// The number of members that go before this member.
         rank: u32,
@@ -214,6 +217,7 @@ impl Member {
             is_group_missing: self.group().is_none() && *self.client.watch() == Watch::Live,
             promoted: promoted.map(|group| group.target),
             floor: self.group().map_or(SecretFloor::None, |it| self.floor(it)),
+            unplanned_return: self.large.unplanned_return(),
         }
     }
 
@@ -236,7 +240,7 @@ impl Member {
     fn access(&self) -> StateAccess {
         let is_foreign = self.client.state().group.is_some() && self.group().is_none();
         let works = *self.client.watch() == Watch::Live && self.request_error().is_none();
-        if works && !is_foreign && !self.is_oversized() {
+        if works && !is_foreign && !self.is_oversized() && !self.lacks_planner() {
             return StateAccess::Usable;
         }
         let rank = if self.has_peers || self.is_alone() {

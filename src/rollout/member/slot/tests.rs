@@ -65,6 +65,7 @@ impl Default for Case {
                 is_group_missing: false,
                 promoted: None,
                 floor: SecretFloor::None,
+                unplanned_return: None,
             },
             capacity: Capacity {
                 replicas: 4,
@@ -175,7 +176,7 @@ impl Case {
 #[test]
 #[rustfmt::skip]
 fn exemptions_depend_on_need() {
-    use Exemption::{Down, NeverHealthy, Promoted, Returning, Unlisted};
+    use Exemption::{Down, NeverHealthy, Promoted, Returning, Unlisted, Unplanned};
     let needs = [Need::Revision(edit()), Need::Restart, Need::Secrets];
     assert_table::<Case, _>(|case| needs.map(|need| exemption(need, &case.facts, false)), &[
         ("working", |_| {}, [None; 3]),
@@ -183,6 +184,8 @@ fn exemptions_depend_on_need() {
         ("promoted", |c| c.facts.promoted = Some(edit()), [Some(Promoted); 3]),
         ("another edit promoted", |c| c.facts.promoted = Some(other_edit()), [None, Some(Promoted), Some(Promoted)]),
         ("no endpoint", |c| c.facts.is_listed = false, [None, Some(Unlisted), None]),
+        ("return without a planner", |c| c.facts.unplanned_return = Some(edit()), [Some(Unplanned), Some(Unplanned), None]),
+        ("another return without a planner", |c| c.facts.unplanned_return = Some(other_edit()), [None, Some(Unplanned), None]),
         ("returning", |c| c.facts.returning = Some(ReturnRestart::Immediately), [None, Some(Returning), None]),
         ("returning after bad health", |c| c.facts.returning = Some(ReturnRestart::WithSlot), [None; 3]),
         ("failing", |c| _ = c.fails(), [None, None, Some(Down)]),

@@ -1,7 +1,9 @@
 //! Tests the paragraphs after the rules: an oversized group, other ConfigMaps, and an unusable state.
 
 use super::*;
-use crate::MAX_MEMBERS;
+use crate::large::Era;
+use crate::tests::fixture::{failure, workload};
+use crate::{MAX_MEMBERS, PodId, RolloutState, Waves, Workload};
 
 /// A group that wants more than `MAX_MEMBERS` Pods applies no edit, but still undoes a failed or reverted one.
 #[test]
@@ -14,6 +16,46 @@ fn oversized_group_only_undoes_edits() {
         "a failed edit": oversized().fails_on(PEER, Exit) => A;
         "a reverted edit": oversized().edit(A) => A;
         "a reverted stable revision": completed().edit(A) => A;
+    }
+}
+
+/// So does a large group that can have no planner, but without slots.
+#[test]
+fn member_returns_without_planner() {
+    let replicas = 400;
+    let large = |pod: Fixture| {
+        let pod = pod.local(|it| it.is_ready = true).replicas(replicas);
+        pod.state(|state| {
+            let group = state.group.clone().unwrap();
+            let workload = Workload {
+                replicas,
+                ..workload()
+            };
+            let mut waves = Waves::new(Era::new(PodId::of(PEER), "1"), &group, workload);
+            waves.claim(PodId::long(PEER));
+            waves.overview.is_forbidden = true;
+            RolloutState::with_waves(group, waves)
+        })
+    };
+    let fail = |state: &RolloutState| {
+        let mut group = state.group.clone().unwrap();
+        group.stage = Stage::Failed(failure(PEER, Exit));
+        state.with_stage_of(group)
+    };
+    let edited = || follower().works();
+    // A quarter of the members returns in each window.
+    let position = u32::try_from(PodId::long(ME).lot(0, replicas)).unwrap();
+    let delay = secs(30) + WINDOW / 100 * position;
+    table! { |pod| pod.time_until(|it| it.revision() != B);
+        "the edit has failed": large(edited()).state(fail) => After(delay);
+        "the edit is reverted much later": large(edited()).wait(EXPIRY).edit(A) => After(delay);
+        "the edit has not failed": large(edited()) => Never;
+        "another edit arrives": large(edited()).edit(C) => Never;
+    }
+    let returned = || large(edited()).edit(A).wait(delay);
+    table! { |pod| pod.wants_restart().member().may_restart();
+        "the return needs a restart": returned() => true;
+        "the return has ended": returned().works() => false;
     }
 }
 

@@ -29,6 +29,7 @@ fn unready_pod_fails_edit_after_timeout() {
     let unready = || canary().unready(ME).healthy();
     table! { fails_target;
         "it never becomes ready": unready() => After(TIMEOUT);
+        "its check was slow": canary().wait(WINDOW).unready(ME).healthy() => After(secs(285));
         "it becomes ready in time": unready().wait(secs(299)).ready(ME) => Never;
         "it is only briefly ready": unready().wait(secs(200)).ready(ME).unready(ME) => After(secs(100));
         "it was ready for a window": canary().works().verified().wait(secs(200)).unready(ME) => After(TIMEOUT);

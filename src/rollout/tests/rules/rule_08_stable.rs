@@ -18,12 +18,49 @@ fn spread() -> Fixture {
 fn target_becomes_stable_after_last_window() {
     let waiting = || follower().works().verified().wait(secs(40));
     table! { becomes_stable;
-        "an available member lacks it": waiting() => Never;
         "the last member receives it": waiting().runs(THIRD, B) => After(WINDOW);
         "only an unavailable member lacks it": waiting().unready(THIRD) => After(WINDOW);
         "a member still holds its slot": spread().holds(THIRD, Slot::Reload) => After(EXPIRY + WINDOW);
         "a member may have exited": spread().row(THIRD, |it| it.exit_fails = true).unready(THIRD) => After(EXPIRY);
         "the last health check has failed": spread().local(|it| it.fails_check = true) => Never;
+    }
+}
+
+/// After `rollout-timeout`, the window also runs without members that ignore their turn.
+#[test]
+fn last_window_runs_without_silent_member() {
+    // The edit has been proven for `DELAY`, and `THIRD` lacks it.
+    let reloaded = || follower().works().verified();
+    let restarted = || reloaded().local(|it| it.started_with = Some(B.id()));
+    let end = After(EXPIRY.saturating_sub(DELAY));
+    table! { becomes_stable;
+        "the member ignores a reload": reloaded() => end;
+        "the member ignores a restart": restarted() => end;
+        "a reload needs no spare member": reloaded().unready(PEER) => end;
+        "the group cannot afford the restart": restarted().unready(PEER) => Never;
+        "the group can afford it again": restarted().unready(PEER).wait(EXPIRY).ready(PEER) => After(WINDOW);
+        "a Secret has stopped the group": reloaded().unready(PEER).group(|it| it.secret_floor = Some(3)) => Never;
+        "the group is oversized": reloaded().replicas(crate::MAX_MEMBERS + 1) => Never;
+        "the member takes it in the window": reloaded().wait(TIMEOUT + secs(10)).runs(THIRD, B) => After(WINDOW);
+    }
+}
+
+/// A program that refuses to reload the stable revision restarts, if another program has started with that revision.
+#[test]
+fn refused_stable_revision_needs_start() {
+    let late = |started: Revision| {
+        let pod = working().edit(B).peers_run(B).group(|it| {
+            (it.stable, it.target, it.starts.last) = (B.id(), B.id(), Some(started.id()));
+            (it.stage, it.stable_context) = (Stage::Proven, it.context());
+        });
+        pod.wait(DELAY)
+    };
+    table! { |pod| pod.attempt().needs_start;
+        "the program refuses it": late(B).fails(Reload) => true;
+        "no program has started with it": late(A).fails(Reload) => false;
+        "the check rejects it": late(B).fails(Rejected) => false;
+        "the program has reloaded it before": late(B).works().fails(Reload) => false;
+        "a Secret may be the cause": late(B).new_secret().fails(Reload) => false;
     }
 }
 
@@ -33,6 +70,7 @@ fn next_edit_ends_last_window() {
     table! { |pod| Revision::of(pod.stored().stable);
         "every member has the target": spread().edit(C) => B;
         "a member lacks it": follower().works().verified().edit(C) => A;
+        "no member is available with it": spread().peers_are_down().unready(ME).edit(C) => A;
         "the next edit reverts it": spread().edit(A) => A;
     }
 }
