@@ -25,7 +25,7 @@ pub struct Workload {
     pub reference: WorkloadRef,
     /// The hash of `spec.template`.
     pub template: TemplateId,
-    /// The desired number of Pods. For a DaemonSet, it includes the Pods that remain on tainted nodes.
+    /// The desired number of Pods.
     pub replicas: usize,
     /// `spec.minReadySeconds`.
     pub min_ready: Duration,

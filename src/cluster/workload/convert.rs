@@ -30,6 +30,10 @@ pub struct WorkloadObject {
     pub(super) outdated_pods: Option<String>,
     /// Whether the status describes the current spec.
     is_observed: bool,
+    /// A DaemonSet's Pods on nodes where it wants none, as after a `NoSchedule` taint. They keep running.
+    misscheduled: usize,
+    /// The nodes on which a DaemonSet wants a Pod, and has no available one.
+    unavailable: usize,
 }
 
 /// The numbers of Pods in a workload's status, whether or not the Pods are ready.
@@ -42,6 +46,21 @@ pub struct PodCounts {
 }
 
 impl WorkloadObject {
+    /// Returns how many Pods a rollout must reach, if this many are available.
+    ///
+    /// A Pod on a tainted node must not stand in for a desired Pod that is down. It can be on a dead node, so it counts
+    /// only while it is available, unless every node has the taint.
+    pub fn required_pods(&self, available: usize) -> usize {
+        let desired = self.workload.replicas;
+        let all = desired.saturating_add(self.misscheduled);
+        if desired == 0 {
+            return all;
+        }
+        available
+            .saturating_add(self.unavailable)
+            .clamp(desired, all)
+    }
+
     /// Returns the facts, given those of the previous version of the object.
     ///
     /// Any change of the spec, such as scaling, outdates the status, but only a new template begins an update.
@@ -120,6 +139,8 @@ impl From<Fields> for WorkloadObject {
             pod_counts: is_observed.then_some(PodCounts { new, old }),
             outdated_pods: None,
             is_observed,
+            misscheduled: 0,
+            unavailable: 0,
         }
     }
 }
@@ -162,14 +183,12 @@ impl From<DaemonSet> for WorkloadObject {
         let spec = set.spec.unwrap_or_default();
         let status = set.status.unwrap_or_default();
         let strategy = spec.update_strategy.unwrap_or_default();
-        WorkloadObject::from(Fields {
+        let object = WorkloadObject::from(Fields {
             kind: WorkloadKind::DaemonSet,
             metadata: set.metadata,
             selector: spec.selector,
             template: spec.template,
-            // A `NoSchedule` taint moves a node from the first number to the second, but its Pod keeps running. That Pod
-            // is a member, and must not stand in for a Pod that is down.
-            replicas: (status.desired_number_scheduled).saturating_add(status.number_misscheduled),
+            replicas: status.desired_number_scheduled,
             min_ready_seconds: spec.min_ready_seconds,
             observed_generation: status.observed_generation,
             // Both numbers count the oldest Pod of each node, even if it is terminating. A new node without a Pod is
@@ -181,7 +200,13 @@ impl From<DaemonSet> for WorkloadObject {
             } else {
                 Update::Progressing
             },
-        })
+        });
+        let count = |number: i32| usize::try_from(number).unwrap_or_default();
+        WorkloadObject {
+            misscheduled: count(status.number_misscheduled),
+            unavailable: count(status.number_unavailable.unwrap_or_default()),
+            ..object
+        }
     }
 }
 

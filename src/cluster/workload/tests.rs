@@ -79,14 +79,20 @@ fn new_node_is_no_daemon_set_update() {
 }
 
 #[test]
-fn daemon_set_counts_pods_on_tainted_nodes() {
-    for desired in [0, 2] {
+fn pod_on_tainted_node_counts_while_available() {
+    // Of three Pods: the desired ones, the desired ones that are down, the available ones, and the required ones.
+    for (desired, down, available, required) in [
+        (2, 0, 3, 3),
+        (2, 1, 2, 3),
+        (2, 0, 2, 2),
+        (0, 0, 0, 3),
+        (3, 0, 4, 3),
+    ] {
         let status = json!({
-            "desiredNumberScheduled": desired, "currentNumberScheduled": desired,
-            "updatedNumberScheduled": desired, "numberMisscheduled": 3 - desired,
+            "desiredNumberScheduled": desired, "numberUnavailable": down, "numberMisscheduled": 3 - desired,
         });
-        let workload = convert::<DaemonSet>(json!({}), status).workload;
-        assert_eq!((workload.update, workload.replicas), (None, 3));
+        let object = convert::<DaemonSet>(json!({}), status);
+        assert_eq!(object.required_pods(available), required);
     }
 }
 

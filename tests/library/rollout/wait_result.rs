@@ -145,10 +145,10 @@ fn tainted_nodes_hide_neither_unavailable_pod_nor_edit() {
         }),
         ..record("old", "old", &[OLD; 3])
     });
-    let taint = |nodes: u32| {
+    let taint = |nodes: u32, down: u32| {
         let patch = Patch::Merge(json!({"status": {
             "observedGeneration": 1, "desiredNumberScheduled": 3 - nodes, "currentNumberScheduled": 3 - nodes,
-            "updatedNumberScheduled": 3 - nodes, "numberMisscheduled": nodes,
+            "updatedNumberScheduled": 3 - nodes, "numberMisscheduled": nodes, "numberUnavailable": down,
         }}));
         let api = group.namespace.api::<DaemonSet>();
         block_on(api.patch_status("demo", &PatchParams::default(), &patch)).expect("patched");
@@ -157,12 +157,15 @@ fn tainted_nodes_hide_neither_unavailable_pod_nor_edit() {
         let arguments = ["rollout", "status", "daemonset/demo", "--wait", timeout];
         group.run_as(User::Admin, &arguments)
     };
-    taint(1);
+    taint(1, 0);
     assert_outcome(&wait("--timeout=1m"), 0, "successfully rolled out");
+    // The tainted node is dead.
     group.serving([true, true, false]);
+    assert_outcome(&wait("--timeout=1m"), 0, "successfully rolled out");
+    taint(1, 1);
     assert_outcome(&wait("--timeout=5s"), 1, "demo-2 to become available");
 
-    taint(3);
+    taint(3, 0);
     group.serving([true; 3]);
     group.edit("new");
     assert_outcome(&wait("--timeout=5s"), 1, "to start the rollout");

@@ -150,7 +150,9 @@ impl<'a> SelectedGroup<'a> {
             None => Owner::Unknown,
             Some(reference) => match self.read_workload(reference).await {
                 Ok(mut object) => {
-                    // The report prints this field.
+                    // The report prints these fields.
+                    let available = peers.iter().filter(|peer| peer.is_available()).count();
+                    object.workload.replicas = object.required_pods(available);
                     object.workload.update = object.workload.unfinished_update(group, peers);
                     Owner::Known(Box::new(object))
                 }
