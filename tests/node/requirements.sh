@@ -41,6 +41,7 @@ provide() { # REQUIREMENT [ARGUMENT...], which are the arguments of the command
     haproxy) load_image "$rootfs" haproxy SIGTERM /usr/sbin/haproxy haproxy ;;
     nats) load_image "$rootfs" nats SIGTERM /usr/sbin/nats-server nats-server ;;
     nginx) load_image "$rootfs" nginx SIGQUIT /usr/sbin/nginx nginx ;;
+    php-fpm) load_image "$rootfs" php-fpm SIGQUIT /usr/sbin/php-fpm8.2 php8.2-fpm; export NODE_PHP_FPM=$archive ;;
     postgres)
       # The distribution's major version.
       POSTGRESQL=$(apt-cache depends postgresql | sed -n 's/.*Depends: postgresql-\([0-9]*\)$/\1/p' | head -1)
@@ -54,6 +55,7 @@ provide() { # REQUIREMENT [ARGUMENT...], which are the arguments of the command
       ;;
     redis) load_image "$rootfs" redis SIGTERM /usr/bin/redis-server redis-server ;;
     sentinel) load_image "$rootfs" sentinel SIGTERM /usr/bin/redis-server redis-server redis-sentinel grep sed util-linux ;;
+    squid) load_image "$rootfs" squid SIGTERM /usr/sbin/squid squid; export NODE_SQUID=$archive ;;
     unbound) load_image "$rootfs" unbound SIGTERM /usr/sbin/unbound unbound busybox; export NODE_UNBOUND=$archive ;;
     unbound-with-drill)
       load_image "$rootfs" unbound SIGTERM /usr/sbin/unbound unbound ldnsutils busybox
