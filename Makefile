@@ -107,8 +107,10 @@ compare-failover-short: node-programs ## Run four scenarios of make compare-fail
 
 lint-macos: ## Type-check the command for macOS
 	@# Nothing is linked, so skip the C code of ring, which needs Apple's SDK.
+	@# conda-forge's compiler for macOS is older than rust-version, so enable the features that have become stable since.
 	rustc="$$(tests/tools/install.py rustc@macos)" && RUSTC="$$rustc" CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
-	  cargo check --locked --package kubesup --target aarch64-apple-darwin --target-dir target/macos
+	  RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zcrate-attr=feature(result_option_map_or_default) -Aunused_features' \
+	  cargo check --locked --ignore-rust-version --package kubesup --target aarch64-apple-darwin --target-dir target/macos
 
 lint-release: ## Check the workflows, and the licenses and sources of the dependencies
 	actionlint="$$(tests/tools/install.py actionlint)" && "$$actionlint" .github/workflows/*.yaml

@@ -2,11 +2,6 @@
 //!
 //! Each directory covers one subject, and each file in it covers one feature. README.md lists the directories.
 #![expect(unreachable_pub, reason = "a test binary has no public API")]
-#![expect(
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "tests and their helpers should panic on unexpected values"
-)]
 
 mod cli;
 mod cluster;

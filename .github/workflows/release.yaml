@@ -63,8 +63,8 @@ jobs:
         with:
           persist-credentials: false
       # The archive gets the license notices of the build job's Rust, so use the same version.
-      - run: rustup toolchain install 1.95 --profile minimal --no-self-update
-      - run: cargo +1.95 build --locked --profile dist --package kubesup --bin kubesup
+      - run: rustup toolchain install 1.100 --profile minimal --no-self-update
+      - run: cargo +1.100 build --locked --profile dist --package kubesup --bin kubesup
       - run: release/smoke.sh target/dist/kubesup "$KUBESUP_RELEASE_IMAGE"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
@@ -81,7 +81,7 @@ jobs:
           - {architecture: amd64, runner: ubuntu-24.04}
           - {architecture: arm64, runner: ubuntu-24.04-arm}
     runs-on: ${{ matrix.runner }}
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 60
     env:
       REGISTRY: ${{ needs.prepare.outputs.REGISTRY }}

@@ -28,7 +28,7 @@ jobs:
     # The tests need root and Debian packages, and the test node needs a privileged container.
     container:
       # A newer Rust can add warnings, which fail the lints. Update this version with rust-version in Cargo.toml.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # With cgroup v2, the root of a private cgroup namespace has processes, so it cannot delegate controllers.
       options: --privileged --init --cgroupns=host
       volumes: ["/lib/modules:/lib/modules:ro"]
@@ -43,15 +43,20 @@ jobs:
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v6
         with:
-          # This module requires the newest Go.
           go-version-file: tests/node/containerd/go.mod
           cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      # The builds of actions/setup-python need a newer C library than the container has.
+      - uses: astral-sh/setup-uv@v7
+      - run: UV_PYTHON_BIN_DIR=/usr/local/bin uv python install --default 3.15
       - uses: actions/cache@v4
         with:
           path: /var/cache/kubesup
           key: ${{ matrix.command }}/${{ hashFiles('tests/**/go.sum', 'tests/**/*.sh', 'tests/tools/*.py') }}
           restore-keys: ${{ matrix.command }}/
       - run: rustup component add clippy rustfmt
-      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 jq kmod npm python3-venv
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 jq kmod
       - run: modprobe br_netfilter
       - run: ${{ matrix.command }}

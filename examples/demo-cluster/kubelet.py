@@ -138,7 +138,7 @@ class Kubelet(abc.ABC):
                             self._manifests.pop(event["object"]["metadata"]["uid"], None)
                         elif event["type"] in ("ADDED", "MODIFIED"):
                             self._manifests[event["object"]["metadata"]["uid"]] = event["object"]
-                except (ClusterError, OSError, ValueError, http.client.HTTPException):
+                except ClusterError, OSError, ValueError, http.client.HTTPException:
                     self._environment.processes.sleep(0.5)
 
     def _sync(self, pod: Pod) -> None:
@@ -261,5 +261,5 @@ def http_get(address: str, path: str) -> str | None:
             connection.request("GET", path)
             response = connection.getresponse()
             return response.read().decode(errors="replace") if response.status == 200 else None
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return None

@@ -70,7 +70,7 @@ impl GatewaySources {
         let variables = source.container_environment();
         let in_manifests = |name: &str| {
             let found = variables.iter().find(|(other, _)| other == name);
-            found.map(|(_, value)| value.as_str()).unwrap_or_default()
+            found.map_or_default(|(_, value)| value.as_str())
         };
         let token = match &process_env.token {
             Some(token) => token.as_encoded_bytes(),

@@ -104,7 +104,7 @@ pub fn apply_local_layers(
     user_toml: &Path,
 ) -> BasePackage {
     let mut layers = LocalLayers::new(environment);
-    layers.container = pod.map(|pod| pod.container.clone()).unwrap_or_default();
+    layers.container = pod.map_or_default(|pod| pod.container.clone());
     layers.user = Some(LocalLayers::user_toml(
         user_toml,
         watched_file::read(user_toml),

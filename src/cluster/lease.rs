@@ -70,8 +70,7 @@ pub fn record(lease: &Lease) -> Record {
         renewed: spec
             .renew_time
             .as_ref()
-            .map(|time| time.0.as_microsecond())
-            .unwrap_or_default(),
+            .map_or_default(|time| time.0.as_microsecond()),
         released,
         bids: annotation(BIDS)
             .unwrap_or_default()

@@ -1,6 +1,7 @@
 //! Decides what a client may read, from the origin of its request.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
@@ -115,8 +116,11 @@ pub(super) fn is_localhost(peer: IpAddr) -> bool {
 impl<S: Sync> FromRequestParts<S> for Peer {
     type Rejection = Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Peer, Infallible> {
-        Ok(Peer::of(&parts.extensions))
+    fn from_request_parts(
+        parts: &mut Parts,
+        _: &S,
+    ) -> impl Future<Output = Result<Peer, Infallible>> {
+        ready(Ok(Peer::of(&parts.extensions)))
     }
 }
 
@@ -126,11 +130,11 @@ pub(super) struct Client(pub(super) Audience);
 impl FromRequestParts<Arc<Responses>> for Client {
     type Rejection = Infallible;
 
-    async fn from_request_parts(
+    fn from_request_parts(
         parts: &mut Parts,
         responses: &Arc<Responses>,
-    ) -> Result<Client, Infallible> {
-        Ok(Client(responses.audience(Peer::of(&parts.extensions))))
+    ) -> impl Future<Output = Result<Client, Infallible>> {
+        ready(Ok(Client(responses.audience(Peer::of(&parts.extensions)))))
     }
 }
 

@@ -67,7 +67,7 @@ pub(super) fn response(
 /// Returns the secret values to redact from the hook's output.
 fn secrets(snapshot: &Snapshot) -> Secrets {
     let service = snapshot.config.as_deref();
-    let mut secrets = service.map(CurrentConfig::secrets).unwrap_or_default();
+    let mut secrets = service.map_or_default(CurrentConfig::secrets);
     secrets.join(&snapshot.recent_secrets);
     secrets
 }

@@ -48,11 +48,7 @@ impl MembersKey {
     pub(super) fn new(snapshot: &Snapshot) -> MembersKey {
         MembersKey {
             view: Arc::downgrade(&snapshot.observed),
-            service: snapshot
-                .config
-                .as_ref()
-                .map(Arc::downgrade)
-                .unwrap_or_default(),
+            service: snapshot.config.as_ref().map_or_default(Arc::downgrade),
         }
     }
 

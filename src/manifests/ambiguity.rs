@@ -97,13 +97,19 @@ impl Position {
     fn check(&self, token: &TokenType<'_>, rest: &str) -> Option<Ambiguity> {
         let is_key = self.expected == Expected::Key;
         match token {
-            TokenType::DocumentStart | TokenType::DocumentEnd | TokenType::StreamEnd => None,
+            TokenType::DocumentStart { .. }
+            | TokenType::DocumentEnd { .. }
+            | TokenType::StreamEnd { .. } => None,
             // kubectl ignores everything between `...` and `---`.
             _ if self.expected == Expected::DocumentStart => Some(Ambiguity::DocumentStart),
-            TokenType::Tag(..) => Some(Ambiguity::Tag),
-            TokenType::Anchor(name) if !is_anchor_name(name) => Some(Ambiguity::Anchor),
-            TokenType::Alias(_) if is_key => Some(Ambiguity::Key),
-            TokenType::Scalar(ScalarStyle::Plain, text) => {
+            TokenType::Tag { .. } => Some(Ambiguity::Tag),
+            TokenType::Anchor { name, .. } if !is_anchor_name(name) => Some(Ambiguity::Anchor),
+            TokenType::Alias { .. } if is_key => Some(Ambiguity::Key),
+            TokenType::Scalar {
+                style: ScalarStyle::Plain { .. },
+                value: text,
+                ..
+            } => {
                 if is_key && is_converted_key(text) {
                     return Some(Ambiguity::Key);
                 }
@@ -112,7 +118,7 @@ impl Position {
                     has_ambiguous_type(text) || is_in_flow && has_ambiguous_bounds(text, rest);
                 is_ambiguous.then_some(Ambiguity::Scalar)
             }
-            TokenType::Scalar(_, text) if is_key && text == MERGE_KEY => {
+            TokenType::Scalar { value: text, .. } if is_key && text == MERGE_KEY => {
                 Some(Ambiguity::QuotedMergeKey)
             }
             _ => None,
@@ -121,16 +127,18 @@ impl Position {
 
     fn advance(&mut self, token: &TokenType<'_>) {
         match token {
-            TokenType::FlowMappingStart => self.flow.push(Expected::Key),
-            TokenType::FlowSequenceStart => self.flow.push(Expected::Value),
-            TokenType::FlowMappingEnd | TokenType::FlowSequenceEnd => drop(self.flow.pop()),
+            TokenType::FlowMappingStart { .. } => self.flow.push(Expected::Key),
+            TokenType::FlowSequenceStart { .. } => self.flow.push(Expected::Value),
+            TokenType::FlowMappingEnd { .. } | TokenType::FlowSequenceEnd { .. } => {
+                self.flow.pop();
+            }
             _ => {}
         }
         self.expected = match token {
-            TokenType::Key | TokenType::FlowMappingStart => Expected::Key,
-            TokenType::FlowEntry => self.flow.last().copied().unwrap_or_default(),
-            TokenType::Anchor(_) => self.expected,
-            TokenType::DocumentEnd => Expected::DocumentStart,
+            TokenType::Key { .. } | TokenType::FlowMappingStart { .. } => Expected::Key,
+            TokenType::FlowEntry { .. } => self.flow.last().copied().unwrap_or_default(),
+            TokenType::Anchor { .. } => self.expected,
+            TokenType::DocumentEnd { .. } => Expected::DocumentStart,
             _ => Expected::Value,
         };
     }

@@ -19,8 +19,8 @@ pub enum LoadError {
     /// A file is not valid YAML or JSON.
     #[error(
         "cannot read manifest {file}{}: {error}{}",
-        .error.line().map(|line| format!(", line {line}")).unwrap_or_default(),
-        .suggestion.map(|suggestion| format!("; {suggestion}")).unwrap_or_default()
+        .error.line().map_or_default(|line| format!(", line {line}")),
+        .suggestion.map_or_default(|suggestion| format!("; {suggestion}"))
     )]
     Syntax {
         /// The path of the file.
@@ -66,7 +66,7 @@ pub enum LoadError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{file}: {}{error}",
-    .object.as_ref().map(|object| format!("{object}: ")).unwrap_or_default()
+    .object.as_ref().map_or_default(|object| format!("{object}: "))
 )]
 pub struct ManifestError {
     /// The path of the file.

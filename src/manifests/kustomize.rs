@@ -41,7 +41,7 @@ pub fn projects(kustomization: &Path) -> Vec<PathBuf> {
 fn projects_in(directory: &Path) -> Vec<PathBuf> {
     fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
         let list = value.get(field).and_then(Value::as_array);
-        list.map(Vec::as_slice).unwrap_or_default()
+        list.map_or_default(Vec::as_slice)
     }
     let read = |file: &&str| {
         yaml::read(&std::fs::read(directory.join(file)).ok()?)

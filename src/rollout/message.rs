@@ -61,6 +61,10 @@ pub struct Handover {
 
 /// An input to the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "an input is handled once and never stored, so a box would only add an allocation"
+)]
 pub enum Input {
     /// The status of the local service changed.
     Local(Local),

@@ -85,6 +85,10 @@ pub struct Clocks {
 
 /// An event that the service handles.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "an input is handled once and never stored, so a box would only add an allocation"
+)]
 pub enum Input {
     /// Watch updates, in the order in which they arrived.
     Observed(Vec<WatchUpdate>),

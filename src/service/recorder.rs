@@ -206,11 +206,8 @@ impl Recorder {
                 } else {
                     of_files(rendered.before, rendered.on_disk)
                 },
-                rejections: rendered.error.map(UpdateError::lines).unwrap_or_default(),
-                check_output: rendered
-                    .error
-                    .map(UpdateError::check_output)
-                    .unwrap_or_default(),
+                rejections: rendered.error.map_or_default(UpdateError::lines),
+                check_output: rendered.error.map_or_default(UpdateError::check_output),
             },
             now,
         );

@@ -25,6 +25,10 @@ use crate::status_body::FailureBody;
 
 /// The state of the service at one point in time. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 pub struct Snapshot {
     /// The observed state, including missing objects.
     pub observed: Arc<ObservedState>,

@@ -136,7 +136,7 @@ mod tests {
             ),
         ] {
             let bind = Bind::parse(text).expect("a bind");
-            let prefix = namespace.map(|it| format!("{it}/")).unwrap_or_default();
+            let prefix = namespace.map_or_default(|it| format!("{it}/"));
             let parsed = format!("{}:{prefix}{}", bind.name, bind.service_group());
             assert_eq!(parsed, formatted);
             assert_eq!(bind.namespace.as_deref(), namespace, "{text}");

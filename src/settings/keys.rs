@@ -145,9 +145,7 @@ pub fn did_you_mean<'a>(
 
 /// Returns `; did you mean X?`, or an empty string if no name is similar.
 pub fn hint<'a>(unknown: &str, valid_names: impl IntoIterator<Item = &'a str>) -> String {
-    did_you_mean(unknown, valid_names)
-        .map(|name| format!("; did you mean {name}?"))
-        .unwrap_or_default()
+    did_you_mean(unknown, valid_names).map_or_default(|name| format!("; did you mean {name}?"))
 }
 
 #[cfg(test)]

@@ -304,8 +304,7 @@ impl BindStore {
             .collect();
         let prefix = namespace
             .as_ref()
-            .map(|namespace| format!("{namespace}/"))
-            .unwrap_or_default();
+            .map_or_default(|namespace| format!("{namespace}/"));
         let namespace = namespace.unwrap_or_else(|| local_namespace.to_owned());
         let ports = service.iter().flat_map(|service| &service.ports);
         let port_names: Vec<_> = ports.map(|(name, _)| name.clone()).collect();
@@ -333,9 +332,7 @@ impl BindStore {
             unread: (!unread.is_empty()).then(|| unread.join("; ")),
             exists: service.is_some() || !slices.is_empty(),
             external_name: service.and_then(|service_info| service_info.external_name.clone()),
-            exports: service
-                .map(|service_info| service_info.exports.clone())
-                .unwrap_or_default(),
+            exports: service.map_or_default(|service_info| service_info.exports.clone()),
             members,
             leader: BoundLeader::default(),
         }

@@ -179,13 +179,12 @@ impl LocalPod {
         labels.remove(ROLE_LABEL);
         let ips: Vec<String> = status
             .and_then(|status| status.pod_ips.as_ref())
-            .map(|ips| {
+            .map_or_default(|ips| {
                 ips.iter()
                     .map(|ip| ip.ip.clone())
                     .filter(|ip| validate::is_address(ip))
                     .collect()
-            })
-            .unwrap_or_default();
+            });
         let ip = status
             .and_then(|status| status.pod_ip.clone().filter(|ip| validate::is_address(ip)))
             .or_else(|| ips.first().cloned())
@@ -277,9 +276,7 @@ pub enum ContainerError {
 
 fn container(pod: &Pod, identity: &PodIdentity) -> Result<Container, ContainerError> {
     let spec = pod.spec.as_ref();
-    let regular = spec
-        .map(|spec| spec.containers.as_slice())
-        .unwrap_or_default();
+    let regular = spec.map_or_default(|spec| spec.containers.as_slice());
     // An init container is selected only by name. It does not count when kubesup defaults to the only container.
     let all = || containers(pod);
     let names = || all().map(|container| container.name.clone()).collect();
@@ -505,8 +502,7 @@ fn with_annotations(mut layer: Layer, own: &LocalPod) -> (Layer, Vec<IgnoredAnno
                 None => {
                     let settings = Key::ALL.iter().filter(|key| key.scope() != KeyScope::Local).map(|key| key.name());
                     let hint = keys::did_you_mean(name, settings)
-                        .map(|name| format!("; did you mean {prefix}{name}?"))
-                        .unwrap_or_default();
+                        .map_or_default(|name| format!("; did you mean {prefix}{name}?"));
                     warnings.push(IgnoredAnnotation {
                         name: annotation.clone(),
                         message: format!("Pod {pod_name}: unknown annotation {annotation}{hint}"),

@@ -140,7 +140,5 @@ impl fmt::Display for WatchKey {
 
 /// Returns `namespace/`, or an empty string for this Pod's namespace.
 fn prefix(namespace: Option<&String>) -> String {
-    namespace
-        .map(|namespace| format!("{namespace}/"))
-        .unwrap_or_default()
+    namespace.map_or_default(|namespace| format!("{namespace}/"))
 }

@@ -318,9 +318,7 @@ impl Store {
             },
             problems,
             restored_at: self.restored.as_ref().map(RestoredState::at),
-            versions: inputs
-                .map(|inputs| self.versions(&inputs.sources))
-                .unwrap_or_default(),
+            versions: inputs.map_or_default(|inputs| self.versions(&inputs.sources)),
             watch_errors: self.watch_errors.clone(),
             warnings,
             termination: self.termination(),

@@ -3,10 +3,9 @@
 //! Each scan runs on a short-lived thread. The content of a file is never parsed, stored or logged.
 
 use std::collections::BTreeSet;
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{self, Read as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +21,8 @@ use rustix::fs::{Mode, OFlags};
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
-use walkdir::{DirEntry, WalkDir};
+use walkdir::os::unix::MetadataExt as _;
+use walkdir::{DirEntry, Metadata, WalkDir};
 
 /// The maximum number of files and directories under one path of the `watch` setting.
 ///

@@ -4,13 +4,11 @@
 //! interleaved measurements. The exit status is 1 if a budget is missed.
 #![expect(
     unreachable_pub,
-    clippy::panic,
     clippy::print_stdout,
     clippy::print_stderr,
-    clippy::indexing_slicing,
     clippy::disallowed_methods,
     clippy::disallowed_macros,
-    reason = "a benchmark reads clocks, prints results and panics on errors"
+    reason = "a benchmark reads clocks and prints results"
 )]
 
 mod budgets {

@@ -1,7 +1,6 @@
 //! Integration tests that call the libraries. The black-box tests are in the package `kubesup-e2e`.
 //!
 //! Because this target exists, `cargo test` also builds the `kubesup` binary that the black-box tests run.
-#![expect(clippy::indexing_slicing, reason = "test helpers fail by panicking")]
 
 mod half_written;
 mod help;

@@ -1,5 +1,4 @@
 //! Tests the renewal of watches against a real API server. The watches last seconds instead of minutes.
-#![expect(clippy::panic, reason = "test helpers fail by panicking")]
 
 use std::pin::Pin;
 use std::time::Duration;

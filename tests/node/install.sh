@@ -3,11 +3,10 @@
 set -euo pipefail
 packages=()
 for pair in runc:runc iptables:iptables conntrack:conntrack ip:iproute2 mkfs.ext4:e2fsprogs curl:curl openssl:openssl \
-  dnsmasq:dnsmasq-base python3:python3 "$@"; do
+  dnsmasq:dnsmasq-base "$@"; do
   command -v "${pair%%:*}" >/dev/null || packages+=("${pair#*:}")
 done
 [ -x /usr/lib/cni/bridge ] || packages+=(containernetworking-plugins)
-/usr/bin/python3 -c 'import redis' 2>/dev/null || packages+=(python3-redis)
 [ ${#packages[@]} -gt 0 ] || exit 0
 command -v apt-get >/dev/null || { echo "cannot start a node: apt-get is not available; install these packages manually: ${packages[*]}" >&2; exit 1; }
 echo "installing packages for the test node: ${packages[*]}" >&2

@@ -70,6 +70,7 @@ provide() { # REQUIREMENT [ARGUMENT...], which are the arguments of the command
     # Tools. `registry` has the programs for stock/registry.sh.
     helm) HELM=$("$root/tests/tools/install.py" helm); export HELM ;;
     helm-4) NODE_HELM_4=$("$root/tests/tools/install.py" helm@4); export NODE_HELM_4 ;;
+    redis-py) PYTHONPATH=$("$root/tests/tools/install.py" redis-py); export PYTHONPATH ;;
     registry) provide_registry ;;
 
     # The cluster. The default is one node on this machine's kernel.

@@ -109,7 +109,7 @@ fn scraped_names(kubesup: &Kubesup) -> BTreeSet<String> {
     let _prometheus = Prometheus(started.expect("Prometheus starts"));
     let query = |path: &str| {
         let response = http_get(&port.address(), &format!("/api/v1/{path}"));
-        response.map(|(_, body)| body).unwrap_or_default()
+        response.map_or_default(|(_, body)| body)
     };
     wait_for("a scrape has succeeded", Duration::from_secs(60), || {
         let targets = query("targets");

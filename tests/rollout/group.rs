@@ -625,7 +625,7 @@ impl Drop for Group {
             return;
         }
         for (number, (_, container)) in &self.pods {
-            let log = container.as_ref().map(Kubesup::log).unwrap_or_default();
+            let log = container.as_ref().map_or_default(Kubesup::log);
             eprintln!("demo-{number} loaded {:?}:\n{log}", self.journal(*number));
         }
     }

@@ -1,8 +1,4 @@
 //! A mock API server that lists Pods and forwards their ports to local listeners, in place of a kubelet.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a broken connection should fail the test"
-)]
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -577,8 +577,7 @@ fn http_exchange(
         .unwrap_or_default();
     let body = text
         .split_once("\r\n\r\n")
-        .map(|(_, body)| body.to_owned())
-        .unwrap_or_default();
+        .map_or_default(|(_, body)| body.to_owned());
     Ok((status, body))
 }
 

@@ -6,11 +6,6 @@
     clippy::return_self_not_must_use,
     reason = "only the tests and benchmarks of this workspace use this library"
 )]
-#![expect(
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "test helpers fail by panicking"
-)]
 
 pub mod account;
 pub mod api_server;

@@ -5,8 +5,8 @@
 # TEST_TOOL_CACHE overrides the cache directory, as in tests/tools/programs.sh.
 set -euo pipefail
 
-version=4.14.1
-sum=e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745
+version=4.14.2
+sum=e371a5d1ea99627ab4c1a55c4bcea983e309887f5e86d91472c28a56c84f4d5c
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 programs=$("$here/programs.sh" chromedriver chromium-headless-shell)
 

@@ -19,6 +19,7 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Callable
 from pathlib import Path
 
@@ -49,7 +50,8 @@ PACKAGES = {
     "skopeo": ("skopeo", "1.22.0"),
     "traefik": ("traefik", "3.7.1"),
 }
-CONDA_CLIENT = "py-rattler==0.30.0"
+CONDA_CLIENT = "py-rattler==0.30.2"
+REDIS_CLIENT = "redis==8.2.1"
 # The architectures that conda-forge builds these packages for.
 CONDA_MACHINES = ["x86_64", "aarch64", "ppc64le"]
 # The exit status of conda.py if this platform has no package.
@@ -189,10 +191,13 @@ def install(program: str) -> Path:
     """Returns the path of a program, and installs it if necessary."""
     if program == "schemathesis":
         return from_pypi(program, (HERE / "openapi/requirements.txt").read_text()) / program
+    if program == "redis-py":
+        # The path of a library is the directory for PYTHONPATH.
+        return Path(sysconfig.get_path("purelib", "venv", {"base": from_pypi(program, REDIS_CLIENT).parent}))
     if program == "krew":
         return from_go("sigs.k8s.io/krew/cmd/krew", "0.4.3")
     if program not in PACKAGES:
-        raise InstallError(f"unknown program; expected one of {', '.join(PACKAGES)}, krew or schemathesis")
+        raise InstallError(f"unknown program; expected one of {', '.join(PACKAGES)}, krew, redis-py or schemathesis")
     kubernetes = os.environ.get("TEST_KUBERNETES") or "oldest"
     if kubernetes not in ("oldest", "newest"):
         raise InstallError(f'invalid TEST_KUBERNETES "{kubernetes}": expected oldest or newest')

@@ -15,8 +15,8 @@ need() { # PROGRAM FIX
 [[ $OSTYPE == linux* ]] || missing+=("Linux: use a virtual machine or a container")
 cargo --version &>/dev/null || missing+=("cargo: install Rust with rustup (see rust-version in Cargo.toml for the minimum version)")
 need cc "install a C compiler (Debian: apt-get install gcc libc6-dev)"
-python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
-  missing+=("python3: install Python 3.11 or later with its venv module (Debian: apt-get install python3-venv)")
+python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 15))' 2>/dev/null ||
+  missing+=("python3: install Python 3.15 or later with its venv module")
 for requirement in "$@"; do
   case $requirement in
     utilities)
@@ -27,8 +27,8 @@ for requirement in "$@"; do
       ;;
     root) [ $EUID = 0 ] || missing+=("root: run the command as root, or use make test and make demo-cluster") ;;
     debian) need apt-get "use Debian, whose packages provide the test programs" ;;
-    go) need go "install Go 1.26 or later" ;;
-    npm) need npm "install npm (Debian: apt-get install npm)" ;;
+    go) need go "install Go 1.27 or later" ;;
+    npm) need npm "install Node.js 26 or later" ;;
     *) missing+=("$requirement: add this requirement to $0") ;;
   esac
 done

@@ -125,8 +125,8 @@ fn render_template(
     ) {
         (Ok(context), Ok(templates)) => (context, templates),
         (context, templates) => {
-            let mut problems = context.err().map(lines).unwrap_or_default();
-            problems.extend(templates.err().map(lines).unwrap_or_default());
+            let mut problems = context.err().map_or_default(lines);
+            problems.extend(templates.err().map_or_default(lines));
             return Err(StartError::Problems(problems));
         }
     };
@@ -142,11 +142,7 @@ fn render_template(
     for warning in &rendered.shadowed {
         log(format!("warning: {warning}"));
     }
-    let text = rendered
-        .files
-        .pop_first()
-        .map(|(_, text)| text)
-        .unwrap_or_default();
+    let text = rendered.files.pop_first().map_or_default(|(_, text)| text);
     Ok((name, text))
 }
 

@@ -91,7 +91,7 @@ pub fn lines(change: &Change, pod: Option<&str>, width: Width, color: ColorMode)
     let seconds = i64::try_from(change.last_seen_at).unwrap_or(i64::MAX);
     let at = Timestamp::from_second(seconds)
         .map_or_else(|_| change.last_seen_at.to_string(), |at| at.to_string());
-    let pod = pod.map(|pod| format!("{pod}  ")).unwrap_or_default();
+    let pod = pod.map_or_default(|pod| format!("{pod}  "));
     let heading = format!("{pod}{}", summary(change));
     let heading = width.labeled(&format!("{at}  "), &printable::line(&heading));
     let mut text = colored(&heading, tone(change), color);

@@ -104,7 +104,7 @@ fn unknown_row(error: &FailedQuery, columns: usize) -> Vec<Cell> {
 }
 
 fn row(status: &Status, most_common: &str, now: u64, width: Width, has_leader: bool) -> Vec<Cell> {
-    let since = |time: Option<u64>| time.map(|time| ago(time, now)).unwrap_or_default();
+    let since = |time: Option<u64>| time.map_or_default(|time| ago(time, now));
     let leader = status.leader.as_ref();
     let mut cells = vec![
         plain(pod_name(status)),
@@ -135,12 +135,8 @@ fn row(status: &Status, most_common: &str, now: u64, width: Width, has_leader: b
             plain(&since(Some(status.started_at).filter(|time| *time > 0))),
             plain(&since(status.last_transition_at)),
             plain(status.service_group.as_deref().unwrap_or_default()),
-            plain(
-                &leader
-                    .map(|leader| leader.term.to_string())
-                    .unwrap_or_default(),
-            ),
-            plain(&status.pid.map(|pid| pid.to_string()).unwrap_or_default()),
+            plain(&leader.map_or_default(|leader| leader.term.to_string())),
+            plain(&status.pid.map_or_default(|pid| pid.to_string())),
             plain(&status.version),
         ]);
     }

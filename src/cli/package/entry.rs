@@ -164,7 +164,7 @@ impl FileSystem {
             })?,
             FileSystem::Mounted(mounts) => {
                 let content = mounts.files.get(path);
-                content.map(|content| content.to_vec()).unwrap_or_default()
+                content.map_or_default(|content| content.to_vec())
             }
         };
         let text = String::from_utf8(bytes).map_err(|error| DirectoryError::InvalidUtf8 {

@@ -48,8 +48,7 @@ pub(super) fn read(
         } else {
             let direct = files
                 .get("DEPS")
-                .map(String::as_str)
-                .unwrap_or_default()
+                .map_or_default(String::as_str)
                 .lines()
                 .filter_map(|line| Ident::parse(line.trim()).ok());
             direct

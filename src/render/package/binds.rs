@@ -217,8 +217,7 @@ fn missing_exports<'a>(
     let mut declared = metadata.binds.iter().chain(&metadata.binds_optional);
     let required = declared
         .find(|declared| declared.name == bind)
-        .map(|declared| declared.exports.as_slice())
-        .unwrap_or_default();
+        .map_or_default(|declared| declared.exports.as_slice());
     let missing: BTreeSet<&String> = required
         .iter()
         .filter(|export| !exported.contains_key(*export))

@@ -93,9 +93,7 @@ fn inline(value: &Value) -> String {
             };
             format!("{{ {} }}", all(table.iter().map(pair).collect()))
         }
-        _ => to_toml(value)
-            .map(|value| value.to_string())
-            .unwrap_or_default(),
+        _ => to_toml(value).map_or_default(|value| value.to_string()),
     }
 }
 

@@ -77,7 +77,7 @@ pub enum DirectoryError {
         valid_up_to: usize,
     },
     /// A metafile is invalid.
-    #[error("cannot read package: {}{}: {reason}", path.display(), .line.map(|line| format!(", line {line}")).unwrap_or_default())]
+    #[error("cannot read package: {}{}: {reason}", path.display(), .line.map_or_default(|line| format!(", line {line}")))]
     Metafile {
         /// The file.
         path: PathBuf,

@@ -90,15 +90,12 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Returns the trimmed content, or an empty string if the file does not exist.
     fn text(&self, file: &'static str) -> &'a str {
-        self.files
-            .get(file)
-            .map(|text| text.trim())
-            .unwrap_or_default()
+        self.files.get(file).map_or_default(|text| text.trim())
     }
 
     /// Returns the non-empty lines with their 1-based numbers.
     fn lines(&self, file: &'static str) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
-        let text = self.files.get(file).map(String::as_str).unwrap_or_default();
+        let text = self.files.get(file).map_or_default(String::as_str);
         text.lines()
             .enumerate()
             .map(|(index, line)| (index + 1, line.trim()))
@@ -243,10 +240,7 @@ mod tests {
             .collect();
         let (metadata, problems) = metadata(&files);
         let line = |problem: Problem| {
-            let line = problem
-                .line
-                .map(|line| format!(":{line}"))
-                .unwrap_or_default();
+            let line = problem.line.map_or_default(|line| format!(":{line}"));
             format!("{}{line}: {}", problem.file, problem.reason)
         };
         (metadata, problems.into_iter().map(line).collect())

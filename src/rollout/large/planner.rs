@@ -345,7 +345,7 @@ impl Planner {
             is_pending && census.is_available(*id)
         });
         let has_work =
-            self.has_work(group, waves, situation, host) || (is_finishing && !is_stalled);
+            Self::has_work(group, waves, situation, host) || (is_finishing && !is_stalled);
         let expiries = expire_reports(group, census, survey, host);
         if has_work || !expiries.is_empty() || self.worked_at.is_none() {
             self.worked_at = Some(now);
@@ -371,13 +371,7 @@ impl Planner {
     }
 
     /// Returns whether the group is waiting for something that only a planner would notice.
-    fn has_work(
-        &self,
-        group: &Group,
-        waves: &Waves,
-        situation: &Situation<'_>,
-        host: &Host<'_>,
-    ) -> bool {
+    fn has_work(group: &Group, waves: &Waves, situation: &Situation<'_>, host: &Host<'_>) -> bool {
         let scheduler = Scheduler {
             group,
             situation,

@@ -78,7 +78,7 @@ pub(crate) fn merge(stored: &Group, peers: &[Peer], reports: &Reports) -> Group 
     let warned = reports
         .values()
         .find(|it| it.row.revision == group.target && !it.warnings.is_empty());
-    group.warnings = warned.map(|it| it.warnings.clone()).unwrap_or_default();
+    group.warnings = warned.map_or_default(|it| it.warnings.clone());
 
     let names = SecretsId::of(&group.secrets, []);
     let is_used = group

@@ -208,7 +208,7 @@ impl Fixture {
     pub fn start(mut self) -> Self {
         let previous = self.member.take();
         let own_copy = previous.as_ref().and_then(|it| it.grant().own_copy);
-        let handover = previous.map(|it| it.handover(false)).unwrap_or_default();
+        let handover = previous.map_or_default(|it| it.handover(false));
         self.local = Local {
             latest: self.local.latest,
             load: Load::Loaded,

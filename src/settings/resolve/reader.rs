@@ -43,9 +43,7 @@ impl Reader<'_> {
         }
         let container_suffix = |value: &Value| {
             let field = value.field.as_ref();
-            field
-                .map(|field| format!(" of {field}"))
-                .unwrap_or_default()
+            field.map_or_default(|field| format!(" of {field}"))
         };
         let place = match self.values.get(&key) {
             Some((Origin::Flag, value)) => {

@@ -75,7 +75,7 @@ impl Supervisors<'_> {
     pub fn wait_for(&self, event: &str, count: usize) -> Vec<Instant> {
         let result = self.group.events.wait_for_event(event, count);
         result.unwrap_or_else(|received| {
-            let log = self.log.as_ref().map(|log| log.text()).unwrap_or_default();
+            let log = self.log.as_ref().map_or_default(|log| log.text());
             panic!("only {received} of {count} supervisors reported {event:?}, with no further event for 60 s; log of the \
              first supervisor:\n{log}")
         })

@@ -6,12 +6,9 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from load import SOURCE_NETWORK
 from node import ApiServer, Pod, PodWatch
-
-T = TypeVar("T")
 
 # The seconds to wait for something that must happen. Only a failing trial waits that long.
 TIMEOUT = 150
@@ -83,7 +80,7 @@ class BaseTrial:
         if not condition:
             raise Violation(f"expected that {description}")
 
-    def wait_until(self, description: str, condition: Callable[[], T], seconds: float = TIMEOUT) -> T:
+    def wait_until[T](self, description: str, condition: Callable[[], T], seconds: float = TIMEOUT) -> T:
         """Returns the first true value of the condition."""
         self.log(f"waiting until {description}")
         deadline = time.monotonic() + seconds

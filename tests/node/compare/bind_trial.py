@@ -47,7 +47,7 @@ class Certificate:
     key: Path
 
     @staticmethod
-    def create(organization: str) -> "Certificate":
+    def create(organization: str) -> Certificate:
         """A client can trust several certificates only if their organizations differ."""
         files = Path(tempfile.mkdtemp(dir=os.environ["NODE_WORK"]))
         command = (
@@ -67,7 +67,7 @@ class BindTrial(BaseTrial):
         self._main_processes: dict[str, Process | None] = {}
         """The main process of each proxy when the load started, by the UID of its Pod."""
 
-    def run(self, steps: Callable[["BindTrial"], None], keep: bool) -> None:
+    def run(self, steps: Callable[[BindTrial], None], keep: bool) -> None:
         """Runs the steps, and saves the state of the namespace. Unless `keep` is set, deletes the workloads."""
         # The proxies mount host paths.
         self._create_namespace(pod_security="privileged")

@@ -1,10 +1,10 @@
-#!/usr/bin/python3
-# Node requirements: kubesup-binary orphans sentinel three-nodes
+#!/usr/bin/env python3
+# Node requirements: kubesup-binary orphans redis-py sentinel three-nodes
 """Runs failover_scenarios.py and probe_scenarios.py on three test nodes, with kubesup and with a control.
 
     tests/node/run.sh BINARIES tests/node/compare/failover.py [--jobs N] [SCENARIO...]
 
-The interpreter is Debian's, which has python3-redis. NODE_REDIS_EXAMPLE selects another copy of examples/redis.
+NODE_REDIS_EXAMPLE selects another copy of examples/redis.
 """
 
 import argparse

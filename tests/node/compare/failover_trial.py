@@ -19,9 +19,9 @@ from redis_clients import (
     KEY,
     NEW_PASSWORD,
     OLD_PASSWORD,
-    SOCKET_TIMEOUT,
     Writer,
     call,
+    client_options,
     log_in,
     overlap,
     write_and_confirm,
@@ -216,7 +216,7 @@ class KubesupTrial(RedisTrial):
 
     def _client(self) -> redis.Redis:
         address = self.service_address("redis-leader")
-        return redis.Redis(address, socket_timeout=SOCKET_TIMEOUT, redis_connect_func=log_in)
+        return redis.Redis(address, redis_connect_func=log_in, **client_options())
 
     def kubesup(self, *arguments: str) -> None:
         self._output_of("NODE_KUBESUP", *arguments, "--service=redis")
@@ -302,8 +302,9 @@ class SentinelTrial(RedisTrial):
         self.kubectl("create", "--validate=false", f"--filename={HERE / 'sentinel.yaml'}")
 
     def _client(self) -> redis.Redis:
-        sentinels = redis.sentinel.Sentinel([(address, 26379) for address in self._addresses], socket_timeout=0.5)
-        return sentinels.master_for("redis", socket_timeout=SOCKET_TIMEOUT)
+        addresses = [(address, 26379) for address in self._addresses]
+        sentinels = redis.sentinel.Sentinel(addresses, sentinel_kwargs=client_options(0.5))
+        return sentinels.master_for("redis", **client_options())
 
     def is_complete(self) -> bool:
         if not super().is_complete():

@@ -44,7 +44,7 @@ class Pod:
     container_spec: dict
 
     @staticmethod
-    def parse(manifest: dict) -> "Pod":
+    def parse(manifest: dict) -> Pod:
         metadata, status = manifest["metadata"], manifest["status"]
         labels = metadata["labels"]
         container_spec = manifest["spec"]["containers"][0]

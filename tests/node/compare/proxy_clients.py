@@ -78,5 +78,5 @@ def websocket_works(connection: socket.socket) -> bool:
 def keep_alive_works(connection: socket.socket) -> bool:
     try:
         return get(connection, "/") == HTTPStatus.OK
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False

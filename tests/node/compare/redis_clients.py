@@ -1,8 +1,8 @@
 """Writes to a Redis group in the background, and measures outages and simultaneous writable members."""
 
 import contextlib
-import ctypes
 import itertools
+import os
 import threading
 import time
 from collections.abc import Callable
@@ -10,6 +10,8 @@ from dataclasses import dataclass
 
 import redis
 from node import Pod
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 # The set to which each write adds a unique element.
 KEY = "writes"
@@ -19,7 +21,6 @@ INTERVAL = 0.2
 # The second password has characters that are special to the shell or to redis.conf.
 PASSWORDS = OLD_PASSWORD, NEW_PASSWORD = "first", r"""#a"b'c\n$d*`e"""
 _elements = itertools.count()
-_libc = ctypes.CDLL(None, use_errno=True)
 
 
 @dataclass(frozen=True)
@@ -76,9 +77,20 @@ class Writer:
         return total
 
 
+def client_options(timeout: float = SOCKET_TIMEOUT) -> dict[str, object]:
+    """Returns the options of a client that reports each failure, and sends no command before `log_in`."""
+    return {
+        "socket_timeout": timeout,
+        "socket_connect_timeout": timeout,
+        "retry": Retry(NoBackoff(), 0),
+        "protocol": 2,
+        "driver_info": None,
+    }
+
+
 def write_and_confirm(pool: redis.ConnectionPool, element: int, confirmed: set[int]) -> None:
     """Writes an element, and adds it to `confirmed` if a replica has received it. Disconnects after any error."""
-    connection = pool.get_connection("SADD")
+    connection = pool.get_connection()
     try:
         connection.send_command("SADD", KEY, element)
         connection.read_response()
@@ -115,9 +127,7 @@ def call(address: str | None, *command: object, port: int = 6379):
     """Runs one command on a new connection, and returns the reply."""
     if not address:
         raise redis.ConnectionError("the Pod has no address")
-    connection = redis.Connection(
-        address, port, socket_timeout=SOCKET_TIMEOUT, decode_responses=True, redis_connect_func=log_in
-    )
+    connection = redis.Connection(address, port, decode_responses=True, redis_connect_func=log_in, **client_options())
     try:
         connection.send_command(*command)
         return connection.read_response()
@@ -130,8 +140,7 @@ def write_from_node(pod: Pod | None, element: int) -> None:
     if not pod or not pod.node:
         raise redis.ConnectionError("the Pod has no node")
     with open(f"/run/netns/{pod.node}") as namespace:
-        if _libc.setns(namespace.fileno(), 0) != 0:
-            raise OSError(ctypes.get_errno(), f"cannot enter the network namespace of {pod.node}")
+        os.setns(namespace)
     # The example disconnects its clients after a rejected write. The monitor must not cause that.
     if call(pod.address, "ROLE")[0] != "master":
         raise redis.ReadOnlyError("the member is a replica")

@@ -167,7 +167,7 @@ class Trial(BaseTrial):
 
     # The lifecycle of a trial
 
-    def run(self, steps: Callable[["Trial"], None], keep: bool) -> Result:
+    def run(self, steps: Callable[[Trial], None], keep: bool) -> Result:
         """Runs the steps, and saves the state of the namespace. Unless `keep` is set, deletes the workload."""
         self._create_namespace(self.pod_security)
         with contextlib.closing(self._watch):
@@ -432,7 +432,7 @@ class Trial(BaseTrial):
         try:
             with urlopen(f"http://{pod.address}:9631/services", timeout=20) as response:
                 return any(service["last_process_state"] for service in json.load(response))
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             # kubesup is not running.
             return False
 

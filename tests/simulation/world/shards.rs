@@ -36,7 +36,7 @@ impl Shards {
     }
 
     pub(super) fn create(&mut self, id: ShardId) {
-        let mut data = self.objects.remove(&id).map(|it| it.1).unwrap_or_default();
+        let mut data = self.objects.remove(&id).map_or_default(|it| it.1);
         data.extend(Shard::initial_data());
         self.store(id, data);
     }

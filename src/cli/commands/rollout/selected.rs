@@ -189,7 +189,7 @@ impl<'a> SelectedGroup<'a> {
             of_template,
             is_large: state.expects_large(workload),
             owner,
-            absent_secrets: secrets.map(|it| it.absent).unwrap_or_default(),
+            absent_secrets: secrets.map_or_default(|it| it.absent),
             canary: canary.map(|peer| peer.name.clone()),
             details: Details::default(),
         })

@@ -57,7 +57,7 @@ impl SimCluster {
     /// Appends all enabled actions.
     pub(in super::super) fn actions(&self, actions: &mut Vec<Action>) {
         let remaining = &self.remaining_faults;
-        for index in 0..self.requests.len() {
+        for (index, request) in self.requests.iter().enumerate() {
             actions.push(Action::Deliver(index));
             if remaining.losses > 0 {
                 actions.push(Action::LoseRequest(index));
@@ -65,8 +65,7 @@ impl SimCluster {
             if remaining.duplicates > 0 {
                 actions.push(Action::DeliverTwice(index));
             }
-            if remaining.conflicts > 0 && matches!(self.requests[index].body, RequestBody::Write(_))
-            {
+            if remaining.conflicts > 0 && matches!(request.body, RequestBody::Write(_)) {
                 actions.push(Action::Conflict(index));
             }
         }

@@ -101,11 +101,7 @@ pub fn inherit(environment: &mut BTreeMap<String, String>, inherited: &BTreeMap<
 /// without duplicates.
 fn legacy(input: &Input<'_>) -> Vec<String> {
     let mut path: Vec<String> = Vec::new();
-    let text = input
-        .files
-        .get(PATH)
-        .map(String::as_str)
-        .unwrap_or_default();
+    let text = input.files.get(PATH).map_or_default(String::as_str);
     let package_dirs = own(text, input.ident, Some(input.directory));
     let dependency_dirs = input
         .dependencies
@@ -154,7 +150,7 @@ fn variables(
     problems: &mut Vec<Problem>,
 ) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
-    let text = files.get(file).map(String::as_str).unwrap_or_default();
+    let text = files.get(file).map_or_default(String::as_str);
     for (index, line) in text.lines().enumerate() {
         match line.split_once('=') {
             Some((name, value)) if !name.is_empty() && !line.contains('\0') => {

@@ -118,9 +118,8 @@ fn explain<'a>(
                 let layer = candidates.last().map(|(layer, _)| *layer);
                 leaves.push(Leaf {
                     origin: layer
-                        .map(|layer| layer.origin.locate(&value_path.path).to_string())
-                        .unwrap_or_default(),
-                    sensitivity: layer.map(|layer| layer.sensitivity).unwrap_or_default(),
+                        .map_or_default(|layer| layer.origin.locate(&value_path.path).to_string()),
+                    sensitivity: layer.map_or_default(|layer| layer.sensitivity),
                     layers: candidates,
                     path: value_path.path,
                     pointer: value_path.pointer,

@@ -296,7 +296,7 @@ fn depth(template: &Template) -> usize {
             1 + parts.map(depth).max().unwrap_or_default()
         }
         TemplateElement::PartialBlock(block) | TemplateElement::DecoratorBlock(block) => {
-            1 + block.template.as_ref().map(depth).unwrap_or_default()
+            1 + block.template.as_ref().map_or_default(depth)
         }
         _ => 0,
     };

@@ -1,5 +1,5 @@
 module kubesup.dev/kubesup/tests/tools/monitoring/operator
 
-go 1.26.0
+go 1.27.0
 
-require github.com/prometheus-operator/prometheus-operator v0.93.0
+require github.com/prometheus-operator/prometheus-operator v0.96.0
