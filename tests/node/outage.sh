@@ -1,51 +1,81 @@
 #!/usr/bin/env bash
-# Kills a container while the API server is down. The container must become ready with the cached state, and must receive
-# an edit after the API server recovers. Prints the time until it was ready, in milliseconds.
-# Called by tests/node/demo.sh while the demo is running.
+# Fixes an outage in which every nginx is healthy but unready, while one Pod has a directory in place of its file. The
+# control is the same server in a plain Deployment. Called by tests/node/run.sh.
+#
+# Node requirements: kubesup nginx stock/nginx registry
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
-: "${KUBECTL:?}" "${KUBECONFIG:?}" "${NODE_WORK:?}"
-interval=0.05
-# The API server can be down, so kubectl cannot provide the logs.
-diagnose() {
-  report
-  tail -n 25 "$NODE_WORK"/logs/pods/default_demo-0_*/demo/*.log
+. "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"
+. "$here/stock/registry.sh"
+. "$here/readme/project.sh"
+
+path=/etc/nginx/conf.d/default.conf
+probe='{httpGet: {path: /ready, port: 80}, periodSeconds: 2}'
+
+write_file() { # GREETING FLAG_FILE, which makes a Pod unready
+  cat >web/files/default.conf <<CONFIG
+server {
+  listen 80;
+  location / { return 200 "$1\n"; }
+  location /ready { if (-f $2) { return 503; } return 200; }
 }
-pod_field() { k get pod demo-0 -o "jsonpath={$1}"; }
-address=$(pod_field .status.podIP)
-uid=$(pod_field .metadata.uid)
-get() { curl -sS --max-time 5 "http://$address:$1"; }
-serves() { get 8080/ | grep -qF "$1"; }
-# Find the container's PID 1 in the node's PID namespace.
-container=$(pod_field '.status.containerStatuses[0].containerID')
-process=$(ctr --address /run/containerd/containerd.sock --namespace k8s.io tasks list | awk -v id="${container#*//}" '$1 == id { print $2 }')
-[ -n "$process" ] || fail "cannot find the process of $container"
-# Only the Pod's loopback address gets the reasons. The network namespace outlives the container.
-exec 8<"/proc/$process/ns/net"
-report() { nsenter --net=/proc/self/fd/8 curl -sS --noproxy '*' --max-time 5 'http://127.0.0.1:9631/readyz?verbose'; }
+CONFIG
+  cp web/files/default.conf control
+}
+create_control() {
+  mkdir control
+  cat >control/kustomization.yaml <<'YAML'
+resources: [control.yaml]
+configMapGenerator: [{name: control, files: [default.conf]}]
+labels: [{pairs: {app.kubernetes.io/instance: control}, includeSelectors: true}]
+YAML
+  cat >control/control.yaml <<YAML
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: control}
+spec:
+  replicas: 3
+  template:
+    spec:
+      containers:
+        - {name: main, image: nginx, readinessProbe: $probe, volumeMounts: [{name: files, mountPath: ${path%/*}}]}
+      volumes: [{name: files, configMap: {name: control}}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: control}
+spec: {ports: [{port: 80}]}
+YAML
+}
+all_serve() { every_pod serves "$1" && instance=control every_pod serves "$1"; } # LINE
 
-# The container must restart with the last edit before the outage.
-edit() { k patch configmap demo-config --type=merge -p "{\"data\": {\"app.toml\": \"greeting = \\\"$1\\\"\\n\"}}" >/dev/null; }
-edit "Before the outage"
-await "the edit is served" 10 'serves "Before the outage"'
-# shellcheck disable=SC2034 # A condition of `await` uses it.
-cache=$NODE_WORK/kubelet/pods/$uid/volumes/kubernetes.io~empty-dir/kubesup/cache/state
-await "the edit is cached" 15 'grep -q "Before the outage" "$cache"'
-# kubesup rolls an edit back if the container is killed within the stability window.
-await "the edit is stable" 30 '[ ! -e "${cache%/*}/handover" ]'
+mkdir "$NODE_WORK/bin"
+ln -st "$NODE_WORK/bin" "$KUBECTL" "$NODE_KUBESUP"
+export PATH=$NODE_WORK/bin:$PATH KUBECACHEDIR=$NODE_WORK/cache
+serve_images "$NODE_STOCK"/*.tar
+enter_project outage
+run_lines "$(commands_of README.md#deploy-your-file 1 | grep -v ^kubectl)"
+cat >>web/kustomization.yaml <<YAML
+patches:
+  - target: {kind: Deployment}
+    patch: '[{op: replace, path: /spec/template/spec/containers/0/readinessProbe, value: $probe}]'
+YAML
+create_control
+write_file Hello /tmp/down
+expect 0 "kubectl apply -k control && kubectl apply -k web && kubesup rollout status deployment/web --wait"
+await "both workloads respond" 90 'all_serve Hello'
 
-stop_api_server
-started=$(date +%s%N)
-kill -KILL "$process"
-await "the container has exited" 10 '! kill -0 "$process"'
-await "demo-0 is ready again" 30 '[ "$(get 9631/readyz)" = ok ]'
-elapsed_ms=$((($(date +%s%N) - started) / 1000000))
-await "demo-0 serves the cached configuration" 5 'serves "Before the outage"'
-[[ $(report) == *"using the cached state from"* ]] || fail "/readyz does not report the cached state"
+for pod in $(k get pods -o name); do k exec "$pod" -c main -- touch /tmp/down; done
+k exec "$(project_pods '{.metadata.name}' | sed -n 1p)" -c main -- sh -c "rm $path && mkdir $path"
+await "no Pod is ready" 60 '! each_pod "{.status.containerStatuses[0].ready}" | grep true'
+before=$(project_containers)
 
-start_api_server
-await "the watches of demo-0 recover" 60 'report | grep -qF "[+]watches ok"'
-edit "After the outage"
-await "the edit is served after the outage" 10 'serves "After the outage"'
-await "the kubelet reports 1 restart and a ready container" 60 '[ "$(pod_field ".status.containerStatuses[0].restartCount}{.status.containerStatuses[0].ready")" = 1true ]'
-echo "$elapsed_ms"
+for name in web control; do
+  (python3 "$here/readme/load.py" "$(instance=$name service_address)" >$name.requests &)
+done
+write_file Fixed /tmp/never
+expect 0 "kubectl apply -k control && kubectl apply -k web && kubesup rollout status deployment/web --wait" 'successfully rolled out'
+await "both workloads have the fix" 90 'all_serve Fixed'
+[ "$(project_containers)" = "$before" ] || fail "a container has restarted"
+! sed -n '/^ok Fixed/,$p' web.requests | grep -v '^ok Fixed' || fail "the outage has returned: $(uniq -c web.requests)"
+grep -q '^ok Fixed' web.requests || fail "the Service has never responded"
+pass "the fix stays. Failed requests: $(grep -c ^failed web.requests) with kubesup, $(grep -c ^failed control.requests) in the control"
