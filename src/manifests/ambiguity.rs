@@ -174,6 +174,11 @@ fn has_ambiguous_type(text: &str) -> bool {
     if matches!(prefix, Some("0B" | "0O" | "0X")) {
         return is_number(&digits.to_ascii_lowercase());
     }
+    // Only kubectl reads an invalid octal number, such as `08`, as a decimal number.
+    let is_integer = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+    if is_integer(digits.strip_prefix(['+', '-']).unwrap_or(&digits)) && !is_number(text) {
+        return true;
+    }
     digits.starts_with("0b-")
         || digits.starts_with("0b+")
         || (digits != text || digits.starts_with("+0")) && is_number(&digits)
@@ -193,8 +198,12 @@ fn is_boolean(text: &str) -> bool {
 }
 
 fn is_number(text: &str) -> bool {
+    let options = || serde_saphyr::options! { legacy_octal_numbers: true };
     text.starts_with(is_number_start)
-        && !matches!(serde_saphyr::from_str(text), Ok(Value::String(_)))
+        && !matches!(
+            serde_saphyr::from_str_with_options(text, options()),
+            Ok(Value::String(_))
+        )
 }
 
 fn is_number_start(c: char) -> bool {
@@ -220,6 +229,7 @@ mod tests {
             ("'<<': {}", Ambiguity::QuotedMergeKey),
             ("b: yEs", Ambiguity::Scalar),
             ("b: 1__0", Ambiguity::Scalar),
+            ("b: 08", Ambiguity::Scalar),
             ("b: [c:]", Ambiguity::Scalar),
             ("b: [?c]", Ambiguity::Scalar),
         ] {

@@ -224,7 +224,12 @@ impl Scan {
                         .push((metadata.mtime(), metadata.mtime_nsec()));
                 }
                 Ok(_) => {}
-                Err(error) => drop(self.warnings.insert(error.to_string())),
+                Err(error) => {
+                    // A link to an ancestor is first listed as a directory.
+                    self.directories
+                        .pop_if(|it| error.loop_ancestor().is_some() && error.path() == Some(it));
+                    self.warnings.insert(error.to_string());
+                }
             }
         }
         if entries.next().is_some() {

@@ -64,7 +64,7 @@ const COMMON_SCALARS: &str = "yes Yes no on OFF y N true True 'true' \"on\" ~ nu
     2001-12-14T21:59:43Z 500m 25% --a_b 0b12af 0x1B 0B +Inf = +";
 
 /// Scalars that kubesup may reject, separated by whitespace.
-const RARE_SCALARS: &str = "yEs oN tRUE nULL 0O17 08 00 -0 -0755 +12 1_000 1__0 1_ _1 1_0.5 .5_0 0X1f 0x_1 0x 0b101 \
+const RARE_SCALARS: &str = "yEs oN tRUE nULL 0O17 08 -09 0_8 08.5 08e1 00 -0 -0755 +12 1_000 1__0 1_ _1 1_0.5 .5_0 0X1f 0x_1 0x 0b101 \
     -0b11 0b-1 +0xFFFFFFFFFFFFFFFF 18446744073709551616 -9223372036854775809 1. 9509425349e4 1234567890123456789e0 \
     1e999 .inf -.INF .NaN +.nan -.NaN 0B11 -0X1F +0O17 0X_1 0B-1 << '<<'";
 

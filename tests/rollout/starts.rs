@@ -8,14 +8,19 @@ use super::assert_outcome;
 use super::group::Group;
 use crate::support::block_on;
 
-/// Returns one member that has reloaded each edit. A program exits if it starts with a greeting that begins with `bound`.
-fn reloaded(edits: &[&str]) -> Group {
+/// Returns a group whose programs exit if they start with a greeting that begins with `bound`.
+pub fn without_members() -> Group {
     let group = Group::empty();
     group.extend_hook(
         "run",
         "case $(cat {{pkg.svc_config_path}}/greeting) in bound*) echo cannot bind the address >&2; exit 1 ;; esac",
     );
-    let mut group = group.with_members(1);
+    group
+}
+
+/// Returns one member that has reloaded each edit.
+pub fn reloaded(edits: &[&str]) -> Group {
+    let mut group = without_members().with_members(1);
     for edit in edits {
         group.edit(edit);
         assert_outcome(&group.wait("3m"), 0, "successfully rolled out");

@@ -1,4 +1,4 @@
-//! Tests this version with the rollout state that each version has left after a failed edit.
+//! Tests this version with the rollout state that each version has left after a failed edit or start.
 
 use std::fs;
 use std::path::Path;
@@ -7,6 +7,8 @@ use serde_json::json;
 
 use super::assert_outcome;
 use super::group::Group;
+use super::starts::reloaded;
+use super::starts::without_members;
 use crate::support::samples;
 
 const STATE: &str = "config-map.json";
@@ -18,6 +20,17 @@ fn record(directory: &Path) {
     group.settle("Complete", "stable");
     group.edit("crashing");
     group.settle("Failed", "stable");
+    save(&group, directory);
+}
+
+fn record_failed_start(directory: &Path) {
+    let mut group = reloaded(&["new", "bound-1", "bound-2"]);
+    group.add(1);
+    group.settle("Failed", "bound-2");
+    save(&group, directory);
+}
+
+fn save(group: &Group, directory: &Path) {
     let object = group.object();
     let sample = json!({"metadata": {"annotations": object.metadata.annotations}, "binaryData": object.binary_data});
     for (file, value) in [(STATE, &sample), (ANNOTATIONS, &group.annotations)] {
@@ -25,18 +38,23 @@ fn record(directory: &Path) {
     }
 }
 
+/// Gives a group without Pods the state of a sample, and this edit.
+fn restore(group: &mut Group, directory: &Path, edit: &str) {
+    let read = |file| {
+        let bytes = fs::read(directory.join(file)).expect("a sample");
+        serde_json::from_slice(&bytes).expect("JSON")
+    };
+    group.annotations = read(ANNOTATIONS);
+    group.edit(edit);
+    group.merge(read(STATE));
+}
+
 #[test]
 #[ignore = "needs an API server: run make test"]
 fn new_pods_avoid_failed_edit_in_samples() {
     for directory in samples::of_all_versions("rollout", record) {
-        let read = |file| {
-            let bytes = fs::read(directory.join(file)).expect("a sample");
-            serde_json::from_slice(&bytes).expect("JSON")
-        };
         let mut group = Group::empty();
-        group.annotations = read(ANNOTATIONS);
-        group.edit("crashing");
-        group.merge(read(STATE));
+        restore(&mut group, &directory, "crashing");
 
         // Only the sample contains the stable revision. If the hash of the same Pod template had changed, the failed
         // edit would get another attempt.
@@ -54,5 +72,18 @@ fn new_pods_avoid_failed_edit_in_samples() {
         group.edit("fixed");
         group.finish_update();
         group.settle("Complete", "fixed");
+    }
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn new_pod_starts_with_older_revision_in_samples() {
+    for directory in samples::of_all_versions("revisions", record_failed_start) {
+        let mut group = without_members();
+        restore(&mut group, &directory, "bound-2");
+        group.add(2);
+        group.expect_journal(2, &["new", "bound-1", "bound-2"]);
+        group.kubesup(2).wait_ready();
+        assert_outcome(&group.wait("3m"), 1, "New Pods cannot start with revision");
     }
 }

@@ -464,10 +464,10 @@ pub fn binary_for_any_user() -> PathBuf {
     format!("/proc/self/fd/{}", FILE.as_raw_fd()).into()
 }
 
-/// Returns Cargo's output directory, such as `target/debug`. Test executables are in its subdirectory `deps`.
+/// Returns Cargo's output directory, such as `target/debug`. Test executables are in `build/PACKAGE/HASH/out` there.
 fn profile_directory() -> PathBuf {
     let test = std::env::current_exe().expect("the path of the test executable");
-    let directory = test.ancestors().nth(2);
+    let directory = test.ancestors().nth(5);
     directory.expect("a profile directory").to_owned()
 }
 

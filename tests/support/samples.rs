@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::repository;
 
 /// The kinds of data that a version did not store yet.
-const NOT_STORED: &[&str] = &["0.1.0/large-group"];
+const NOT_STORED: &[&str] = &["0.1.0/large-group", "0.1.0/revisions", "fe092827/revisions"];
 
 /// Returns the directory `kind` of every version that stores such data, including the current one.
 ///
