@@ -490,8 +490,13 @@ mod tests {
         let third = [("a", "1"), ("b", "1"), ("c", "3")];
         assert_eq!(write(&mut disk, &third), Ok(no_drift));
         fs::write(config.join("a"), "theirs").expect("a file");
-        disk.rescan();
-        assert_eq!(write(&mut disk, &third), Ok(Vec::new()), "HUP");
+        disk.begin_repair();
+        // No reload follows, so the program may still have the other content.
+        assert_eq!(
+            write(&mut disk, &third),
+            Ok(vec!["config/a".to_owned()]),
+            "HUP"
+        );
         assert_eq!(text("a"), "1");
     }
 

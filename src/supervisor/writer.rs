@@ -215,7 +215,7 @@ impl Disk {
             Task::RestoreLinks => return Done::Linked(self.restore_links()),
             Task::Scan => return Done::Scanned(self.scan()),
             Task::Unstage => self.unstage(),
-            Task::Invalidate => self.rescan(),
+            Task::Invalidate => self.begin_repair(),
             Task::Restore => self.restore(),
             Task::CopyRun => self.copy_run(),
             Task::UpdatePidFile(pid) => self.update_pid_file(*pid),

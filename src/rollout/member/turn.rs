@@ -124,6 +124,7 @@ impl Member {
 
     /// Returns whether the program refuses to reload the stable revision, although other programs have started with it
     /// and work with the same Secrets. A stable revision cannot fail, so only a restart brings this member up to date.
+    /// A rollback does not count: it restarts only an unhealthy program.
     pub(super) fn refuses_started_revision(&self) -> bool {
         let (Some(group), Some(attempt)) = (self.group(), self.state.attempt()) else {
             return false;
@@ -131,6 +132,7 @@ impl Member {
         self.cause() == Some(Cause::Reload)
             && !attempt.has_worked()
             && attempt.revision() == group.stable
+            && self.state.returning().is_none()
             && group.starts.last == Some(group.stable)
             && (group.stable_context).is_some_and(|it| Some(it) == group.context())
     }

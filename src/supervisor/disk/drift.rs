@@ -57,14 +57,8 @@ impl Disk {
         self.drift.paths()
     }
 
-    /// Makes the next write overwrite the drifted files, and report them as restored.
-    pub(crate) fn rescan(&mut self) {
-        self.drift.delivered = None;
-        self.begin_repair();
-    }
-
     /// Makes the next write or check in place overwrite the drifted files.
-    pub(super) fn begin_repair(&mut self) {
+    pub(crate) fn begin_repair(&mut self) {
         let changed = self.changed_files().into_iter();
         self.drift
             .repaired
