@@ -249,8 +249,12 @@ fn unhealthy_haproxy_rolls_back_within_15_seconds() {
     assert!(took < Duration::from_secs(15), "{took:?}");
     kubesup.wait_ready();
     assert_eq!(kubesup.run_subcommand(&["status"]).code, Some(1));
-    let history = history();
-    for text in ["changed to CRITICAL", "roll_back: ", "changed to OK"] {
+    let history = wait_until("the program is healthy again", history, |it| {
+        it.split_once("roll_back: ")
+            .is_some_and(|(_, later)| later.contains("changed to OK"))
+    });
+    // The rollback comes before the failures make the Pod unready.
+    for text in ["changed to WARNING", "failed its health check"] {
         assert!(history.contains(text), "{text}: {history}");
     }
     let reasons = || {
