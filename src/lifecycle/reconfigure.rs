@@ -67,6 +67,11 @@ impl ReloadState {
         }
     }
 
+    /// Returns whether files have changed during the running reload.
+    pub(super) fn is_overwritten(&self) -> bool {
+        (self.running.as_ref()).is_some_and(|it| !it.overwritten.is_empty())
+    }
+
     /// Records a success. A failure of the other hook remains.
     pub(super) fn succeeded(&mut self, hook: Hook) {
         if self.has_failed(hook) {

@@ -39,10 +39,18 @@ impl Lifecycle {
                 .is_empty();
         self.loaded
             .record_delivery(&delivered, self.reconfigures_by());
-        let decision = self.decide_action(reaction, commands);
+        // Files that undo a running reload look unchanged, but need a reload of their own when it ends.
+        let is_deferred = matches!(reaction, Action::None | Action::RenderOnly)
+            && self.reconfigure.is_overwritten();
+        let decided = if is_deferred {
+            Action::Reconfigure
+        } else {
+            reaction
+        };
+        let decision = self.decide_action(decided, commands);
         if is_signaled {
             self.reconfigure.signaled_at = Some(now.mono);
-            if let (Some(id), Action::RenderOnly) = (decision, reaction) {
+            if let (Some(id), Action::RenderOnly) = (decision, decided) {
                 self.conclude(id, DecisionState::Signaled, None, commands);
             }
         }
@@ -52,7 +60,9 @@ impl Lifecycle {
         match reaction {
             Action::None | Action::RenderOnly => {
                 self.reconfigure.clear_failure();
-                self.supersede_pending(commands);
+                if !is_deferred {
+                    self.supersede_pending(commands);
+                }
             }
             Action::Reconfigure => self.begin_reload(delivered, now, commands),
             Action::Restart(reason) => self.schedule_restart(reason, commands),

@@ -109,6 +109,14 @@ fn rollback_does_not_wait_for_workers_and_needs_its_own_confirmation() {
 }
 
 #[test]
+fn rollback_during_reload_is_one_decision() {
+    let mut life = notified(ReconfigureKind::Signal, Some(Confirmation::Workers));
+    let before = life.causes.len();
+    life.assert_quick_rollback();
+    assert_eq!(life.causes.len(), before + 1, "{:?}", life.causes);
+}
+
+#[test]
 fn errors_count_only_after_confirmation_by_output() {
     let mut life = notified(ReconfigureKind::Signal, Some(output()));
     assert_eq!(life.respond(S, Response::ErrorStatus), None);
