@@ -52,6 +52,7 @@ pub use self::reconnection::{MAX_RECONNECT_DELAY, RECONNECT_DELAY_FACTOR};
 use self::retry::Retries;
 use self::secrets::Replacement;
 use self::slot::{Disruption, Need};
+use self::start::own_starts::OwnStarts;
 use self::start::replay::Replay;
 use self::state::{
     Attempt, ContainerHistory, MemberState, PodMilestone, PriorHealth, Readiness, ReturnRestart,
@@ -111,6 +112,7 @@ pub struct Member {
     /// The revision with which the previous container could not start, until the replay has handled it.
     inherited_start: Option<ConfigMapRevisionId>,
     replay: Replay,
+    own_starts: OwnStarts,
     /// The result of a start, until the state shows it.
     unreported_start: Option<(ConfigMapRevisionId, StartResult)>,
     /// The revision that the previous container was trying or had failed, until [`Member::fail`] has handled it.
@@ -180,6 +182,7 @@ impl Member {
             failed_start: handover.unproven_start,
             inherited_start: handover.unproven_start,
             replay: Replay::default(),
+            own_starts: OwnStarts::default(),
             unreported_start: None,
             interrupted,
             failed: None,
@@ -369,6 +372,7 @@ impl Member {
                 self.left_behind_at(),
                 self.renewal_due_at(),
                 self.replay.deadline(),
+                self.start_test_ends_at(),
                 self.return_restarts_at(),
             ]);
             deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));
@@ -433,7 +437,7 @@ impl Member {
                 }
                 self.track_promotion(&local, now);
                 self.track_renewal(&local, now);
-                self.track_start(&local);
+                self.track_start(&local, now);
                 self.reported.clone_from(&local);
                 self.local = local;
             }

@@ -15,20 +15,26 @@ pub enum StartResult {
     Healthy,
     /// The program has also run for a stability window.
     Lasted,
+    /// The same, but the Pod had run a program before, whose files a new Pod lacks.
+    LastedAfterRestart,
     /// The program could not start, although it then started with an older revision.
     Failed(Failure),
 }
 
 /// A group's knowledge about the starts of its programs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub struct Starts {
     /// The *started* revision: the last stable revision with which a start has [lasted](StartResult::Lasted).
     pub last: Option<ConfigMapRevisionId>,
+    /// Whether only [restarts](StartResult::LastedAfterRestart) have lasted with the started revision.
+    is_last_restart: bool,
     /// Whether the history has no room for the started revision.
     pub is_last_discarded: bool,
     /// A stable revision whose start has failed, unless a program has started with it or with a later one since.
     pub failure: Option<(ConfigMapRevisionId, Failure)>,
+    /// The last revision in `failure`, until a program starts with it. It can return as an edit.
+    suspect: Option<ConfigMapRevisionId>,
     /// The result for a target, which counts when that target becomes stable.
     edit: Option<(ConfigMapRevisionId, StartResult)>,
 }
@@ -46,17 +52,31 @@ impl Starts {
         *self == Starts::default()
     }
 
+    /// Returns the started revision if a new Pod has started with it. No Pod then needs an older revision.
+    pub(crate) fn proven(&self) -> Option<ConfigMapRevisionId> {
+        if self.is_last_restart {
+            None
+        } else {
+            self.last
+        }
+    }
+
     /// Records a result for the stable revision.
     pub(crate) fn record_stable(&mut self, revision: ConfigMapRevisionId, result: &StartResult) {
-        let is_known = self.failure.as_ref().is_some_and(|it| it.0 == revision);
-        match result {
-            StartResult::Lasted => {
-                (self.last, self.is_last_discarded) = (Some(revision), false);
-                self.failure = None;
+        let is_proven = self.proven() == Some(revision);
+        if let StartResult::Failed(failure) = result {
+            let is_known = self.failure.as_ref().is_some_and(|it| it.0 == revision);
+            if !is_known && !is_proven {
+                (self.failure, self.suspect) = (Some((revision, failure.clone())), Some(revision));
+                self.last.take_if(|it| *it == revision);
             }
-            StartResult::Healthy => self.failure = None,
-            StartResult::Failed(_) if is_known || self.last == Some(revision) => {}
-            StartResult::Failed(failure) => self.failure = Some((revision, failure.clone())),
+            return;
+        }
+        self.failure = None;
+        self.suspect.take_if(|it| *it == revision);
+        if *result != StartResult::Healthy && !is_proven {
+            (self.last, self.is_last_discarded) = (Some(revision), false);
+            self.is_last_restart = *result == StartResult::LastedAfterRestart;
         }
     }
 
@@ -64,6 +84,7 @@ impl Starts {
     pub(crate) fn record_edit(&mut self, revision: ConfigMapRevisionId, result: &StartResult) {
         let counts = match result {
             StartResult::Lasted => true,
+            StartResult::LastedAfterRestart => self.edit != Some((revision, StartResult::Lasted)),
             StartResult::Healthy => false,
             StartResult::Failed(_) => !self.has_result_for(revision),
         };
@@ -79,15 +100,20 @@ impl Starts {
     /// Records that another revision has become stable.
     pub(crate) fn set_stable(&mut self, revision: ConfigMapRevisionId) {
         if self.last == Some(revision) {
-            self.record_stable(revision, &StartResult::Lasted);
+            (self.failure, self.is_last_discarded) = (None, false);
         }
         if let Some((_, result)) = self.edit.take_if(|it| it.0 == revision) {
             self.record_stable(revision, &result);
         }
     }
 
+    /// Returns whether a start has failed with this edit or with the stable revision, and none has lasted with the edit.
+    pub(crate) fn is_doubtful(&self, edit: ConfigMapRevisionId) -> bool {
+        (self.failure.is_some() || self.suspect == Some(edit)) && self.last != Some(edit)
+    }
+
     /// Returns whether the canary must restart with this edit, because only a start shows that it fixes the failure.
     pub(crate) fn needs_test(&self, edit: ConfigMapRevisionId) -> bool {
-        self.failure.is_some() && self.last != Some(edit) && !self.has_result_for(edit)
+        self.is_doubtful(edit) && !self.has_result_for(edit)
     }
 }

@@ -524,8 +524,7 @@ impl Summary {
     pub fn is_reverting(&self) -> bool {
         self.group.as_ref().is_some_and(|group| {
             // Otherwise, a canary has tested the start.
-            let can_start =
-                group.starts.failure.is_none() || group.starts.last == Some(group.target);
+            let can_start = !group.starts.is_doubtful(group.target);
             group.stage == Stage::Proven && group.is_revert() && can_start
         })
     }

@@ -57,7 +57,8 @@ run_lines "$(commands_of README.md#deploy-your-file 1 | grep -v ^kubectl)"
 cat >>web/kustomization.yaml <<YAML
 patches:
   - target: {kind: Deployment}
-    patch: '[{op: replace, path: /spec/template/spec/containers/0/readinessProbe, value: $probe}]'
+    patch: |
+      - {op: replace, path: /spec/template/spec/containers/0/readinessProbe, value: $probe}
 YAML
 create_control
 write_file Hello /tmp/down

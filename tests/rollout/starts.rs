@@ -65,6 +65,30 @@ fn new_pod_reloads_each_later_edit_before_it_is_ready() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn new_pod_falls_back_although_old_pod_has_restarted_with_revision() {
+    let group = Group::empty();
+    group.extend_hook(
+        "run",
+        "case $(cat {{pkg.svc_config_path}}/greeting) in bound*) test -e {{pkg.svc_var_path}}/timers || exit 1 ;; esac\n\
+         touch {{pkg.svc_var_path}}/timers",
+    );
+    let mut group = group.with_members(1);
+    group.edit("bound-1");
+    assert_outcome(&group.wait("3m"), 0, "successfully rolled out");
+    group.add(1);
+    group.settle("Failed", "bound-1");
+    // The canary's restart finds the file of its previous program.
+    group.edit("bound-2");
+    assert_outcome(&group.wait("3m"), 0, "successfully rolled out");
+
+    group.add(2);
+    group.expect_journal(2, &["old", "bound-1", "bound-2"]);
+    group.kubesup(2).wait_ready();
+    assert_outcome(&group.wait("3m"), 1, "New Pods cannot start with revision");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn history_has_time_and_cause_of_each_revision() {
     let mut group = reloaded(&[]);
     let first = group.latest.clone();

@@ -86,7 +86,11 @@ impl Member {
             stable_context: None,
             previous: None,
             stored_size: None,
-            starts: Starts::new(stable),
+            starts: if self.reported.started_with == Some(stable) {
+                Starts::new(stable)
+            } else {
+                Starts::default()
+            },
             target: stable,
             stage: Stage::Proven,
             canary: None,

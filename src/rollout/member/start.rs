@@ -7,6 +7,7 @@
 //! If a program cannot start with the stable revision, at any time in its container, [`replay`] tries the older ones.
 
 pub(super) mod facts;
+pub(super) mod own_starts;
 pub(super) mod replay;
 mod replay_facts;
 #[cfg(test)]

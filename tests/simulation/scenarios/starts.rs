@@ -185,6 +185,29 @@ fn new_pod_that_is_never_healthy_starts_with_older_revision() {
 }
 
 #[test]
+fn edit_that_is_applied_again_gets_short_start_test() {
+    for edit in [ReloadOnly, WrongPort] {
+        for base in [SETUP, SINGLE] {
+            let setup = Setup {
+                window: secs(10),
+                ..base
+            };
+            let mut world = reloaded(setup, &[New, edit]);
+            recovers_from(&mut world, Change::Delete(0), 330);
+            assert_reported(&mut world, edit);
+            world.change(Change::Edit(Old));
+            world.assert_settles(Complete, Old);
+
+            world.change(Change::Edit(edit));
+            world.within(30, |it| it.working().count() < setup.replicas);
+            world.within(40, |it| it.working().count() == setup.replicas);
+            world.within(90, |it| Edit::of(it.group().stable) == edit);
+            assert_reported(&mut world, edit);
+        }
+    }
+}
+
+#[test]
 fn new_pod_that_is_never_healthy_restarts_for_fix() {
     for (edit, seconds) in [(Old, 20), (New, 60)] {
         let mut world = reloaded(SETUP, &[WrongPort]);

@@ -47,7 +47,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                 error,
                 &pod,
             );
-            lines.push("kubesup does not roll back this change, so new Pods may not start until you fix it.".to_owned());
+            lines.push("kubesup does not roll back this change. If it also affects new Pods, they may not start until you fix it.".to_owned());
             lines
         }
         Verdict::FailedCheck(pod) => {
@@ -300,6 +300,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let new_pods = match (&report.details.stable, failure.cause) {
         _ if has_other_suspect => "",
         (None, _) => ". New Pods may start with the failed edit",
+        _ if group.starts.failure.is_some() => ", with which new Pods still cannot start",
         (Some(_), Cause::Reload) => ", and new Pods start with it unless the Pod template changes",
         (Some(_), _) => ", and new Pods start with it",
     };

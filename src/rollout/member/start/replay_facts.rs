@@ -32,7 +32,15 @@ impl Member {
             loaded: self.reported.loaded,
             stability_window: self.config.settings.stability_window,
         };
+        let was_replaying = self.replay.phase() == ReplayPhase::Replaying;
         let finding = self.replay.advance(&facts, now);
+        if was_replaying
+            && self.replay.phase() == ReplayPhase::Idle
+            && let Some(attempt) = self.state.attempt_mut()
+        {
+            // The Pod can only now become ready with the attempted revision.
+            attempt.since = now;
+        }
         if self.replay.phase() != ReplayPhase::Idle || self.history > ContainerHistory::New {
             self.inherited_start = None;
         }
@@ -92,6 +100,10 @@ impl Member {
                 return Some((revision, self.own_failure(*cause, reason)));
             }
         }
+        if is_due(self.start_test_ends_at(), now) {
+            let reason = "the program did not pass its health check after a restart";
+            return Some((revision, self.own_failure(Cause::Health, reason)));
+        }
         let failed = self.inherited_start?;
         let reason = match &local.exit_cause {
             Some(cause) => format!("the container exited during the start; {cause}"),
@@ -101,21 +113,44 @@ impl Member {
         (!is_edit).then(|| (failed, self.own_failure(Cause::Exit, &reason)))
     }
 
+    /// Returns when the canary stops waiting for the health of a program that it has restarted to test an edit.
+    ///
+    /// The test has stopped a working program, and a start is known to be able to hang, so `rollout-timeout` is too long.
+    pub(in crate::member) fn start_test_ends_at(&self) -> Option<Duration> {
+        let (group, local) = (self.group()?, &self.reported);
+        let is_waiting = self.attempted() == Some(group.target)
+            && self.is_start_test(group.target)
+            && group.starts.needs_test(group.target)
+            && (local.started_with, &local.start_result) == (Some(group.target), &None)
+            && self.replay.phase() == ReplayPhase::Idle
+            && self.replay.is_first_round();
+        if !is_waiting {
+            return None;
+        }
+        self.own_starts
+            .overdue_at(self.config.settings.stability_window)
+    }
+
+    fn is_start_test(&self, revision: ConfigMapRevisionId) -> bool {
+        self.is_witness()
+            && (self.attempt_spec())
+                .is_some_and(|it| it.needs_start && it.config_maps.id() == revision)
+    }
+
     /// Returns whether a program that cannot start with this revision starts with the revision's predecessors.
     pub(in crate::member) fn may_fall_back_from(&self, revision: ConfigMapRevisionId) -> bool {
         let Some(group) = self.usable_group() else {
             return false;
         };
-        let is_start_test = self.is_witness()
-            && (self.attempt_spec())
-                .is_some_and(|it| it.needs_start && it.config_maps.id() == revision);
         let has_been_stable =
             revision == group.stable || (revision != group.target && self.has_copy_of(revision));
         // Another image may ignore a reload that the previous Pods have applied, so its release must stall.
         let is_release = self.stable_template().is_none()
             && (self.peer_view_in(group))
                 .any_available(|it| it.template_hash != self.config.template_hash);
-        group.starts.last != Some(revision) && (has_been_stable || is_start_test) && !is_release
+        group.starts.proven() != Some(revision)
+            && (has_been_stable || self.is_start_test(revision))
+            && !is_release
     }
 
     /// See [`Grant::has_other_start`](crate::Grant::has_other_start).
@@ -134,20 +169,22 @@ impl Member {
         }
         Some(Request::Predecessors {
             revision: self.attempted()?,
-            started: self.group()?.starts.last,
+            started: self.group()?.starts.proven(),
         })
     }
 
     /// Keeps a new result of the running program's start. `next` is about to replace the last report.
-    pub(in crate::member) fn track_start(&mut self, next: &Local) {
-        if start_of(next) != start_of(&self.reported) && next.started_with == self.attempted() {
-            self.unreported_start = start_of(next).or(self.unreported_start.take());
+    pub(in crate::member) fn track_start(&mut self, next: &Local, now: Duration) {
+        self.own_starts.observe(&self.reported, next, now);
+        let start = self.start_of(next);
+        if start != self.start_of(&self.reported) && next.started_with == self.attempted() {
+            self.unreported_start = start.or(self.unreported_start.take());
         }
     }
 
     /// Reports the result again if the program has already started with the revision that it must test.
     pub(in crate::member) fn repeat_start(&mut self, revision: ConfigMapRevisionId) {
-        if let Some(start) = start_of(&self.reported).filter(|it| it.0 == revision) {
+        if let Some(start) = self.start_of(&self.reported).filter(|it| it.0 == revision) {
             self.unreported_start = Some(start);
         }
     }
@@ -156,7 +193,10 @@ impl Member {
     /// reports both in one write.
     pub(in crate::member) fn is_start_due(&self, now: Duration) -> bool {
         (self.unreported_start.as_ref()).is_some_and(|(_, result)| {
-            *result != StartResult::Lasted || self.has_passed_window(now)
+            !matches!(
+                result,
+                StartResult::Lasted | StartResult::LastedAfterRestart
+            ) || self.has_passed_window(now)
         })
     }
 
@@ -210,14 +250,17 @@ impl Member {
             self.unreported_start = None;
         }
     }
-}
 
-/// Returns the running program's successful start, if it shows that a new Pod can start too.
-fn start_of(local: &Local) -> Option<(ConfigMapRevisionId, StartResult)> {
-    if local.is_start_partial {
-        return None;
+    /// Returns the running program's successful start, if it shows that a new Pod may start too.
+    fn start_of(&self, local: &Local) -> Option<(ConfigMapRevisionId, StartResult)> {
+        let is_restart = self.has_restarted || self.own_starts.is_repeated();
+        let result = match local.start_result.clone()? {
+            _ if local.is_start_partial => return None,
+            StartResult::Lasted if is_restart => StartResult::LastedAfterRestart,
+            result => result,
+        };
+        Some((local.started_with?, result))
     }
-    local.started_with.zip(local.start_result.clone())
 }
 
 fn granted_progress<'a>(local: &'a Local, granted: &AttemptSpec) -> Option<&'a AttemptProgress> {

@@ -1,0 +1,42 @@
+//! Counts and times the starts of the program in this container.
+
+use std::time::Duration;
+
+use crate::Local;
+
+/// What the service's reports have shown about the program's starts.
+#[derive(Debug, Default)]
+pub struct OwnStarts {
+    count: u32,
+    /// When the last start began.
+    began: Duration,
+    /// How long the last successful start took.
+    duration: Option<Duration>,
+}
+
+impl OwnStarts {
+    /// Compares two consecutive reports.
+    pub fn observe(&mut self, previous: &Local, next: &Local, now: Duration) {
+        if next.started_with.is_none() {
+            return;
+        }
+        let (had_result, has_result) =
+            (previous.start_result.is_some(), next.start_result.is_some());
+        if next.started_with != previous.started_with || (had_result && !has_result) {
+            (self.count, self.began) = (self.count.saturating_add(1), now);
+        } else if has_result && !had_result {
+            self.duration = Some(now.saturating_sub(self.began));
+        }
+    }
+
+    /// Returns whether another program has run before the last one.
+    pub fn is_repeated(&self) -> bool {
+        self.count > 1
+    }
+
+    /// Returns when the last start has taken twice as long as the last successful one, and this margin.
+    pub fn overdue_at(&self, margin: Duration) -> Option<Duration> {
+        let allowed = self.duration?.saturating_mul(2).saturating_add(margin);
+        self.began.checked_add(allowed)
+    }
+}
