@@ -596,8 +596,10 @@ impl Member {
     fn settle(&mut self, now: Duration) {
         if (is_due(self.return_restarts_at(), now) || self.refuses_started_revision())
             && let Some(attempt) = self.state.attempt_mut()
+            && !std::mem::replace(&mut attempt.spec.needs_start, true)
         {
-            attempt.spec.needs_start = true;
+            // The restart gets its own time, before the member retries a failed edit.
+            (attempt.since, attempt.readiness_since) = (now, now);
         }
         let is_left_behind = is_due(self.left_behind_at(), now);
         let is_new = self.history == ContainerHistory::New;

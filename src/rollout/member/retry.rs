@@ -9,7 +9,9 @@ use kubesup_settings::backoff::exponential;
 
 use super::timer::is_due;
 use super::{ContainerHistory, Member, Readiness};
-use crate::{Cause, ConfigMapRevisionId, Group, Handover, Load, MemberHealth, Row, Scope};
+use crate::{
+    Cause, ConfigMapRevisionId, Group, Handover, Load, MemberHealth, ReplayPhase, Row, Scope,
+};
 
 /// The initial backoff before a failing member retries a failed edit. It doubles up to the timeout.
 /// A short failure of the stable revision is over by then.
@@ -70,6 +72,14 @@ impl Member {
         let (attempt, settings) = (self.state.attempt()?, self.config.settings);
         self.recorded_failure()?;
         let (since, initial) = match self.readiness_since(Readiness::Failing) {
+            // A replay takes several starts, and a retry would discard its progress.
+            _ if matches!(
+                self.replay.phase(),
+                ReplayPhase::Reading | ReplayPhase::Replaying
+            ) =>
+            {
+                (attempt.since, settings.timeout)
+            }
             Some(since) => (since, RETRY_BACKOFF),
             None if self.is_alone() => return None,
             // A program that starts slowly looks like a program that cannot start, and it can stall a release.

@@ -4,7 +4,9 @@ use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use kubesup_rollout::Verdict;
 
 use crate::secs;
-use crate::world::Edit::{self, Forged, New, Newer, Old, ReloadOnly, Typo, Unhealthy, WrongPort};
+use crate::world::Edit::{
+    self, Forged, New, Newer, Old, ReloadOnly, Typo, Unhealthy, Unready, WrongPort,
+};
 use crate::world::{CHART, Change, ProbeTarget, Reload, SETUP, Setup, World};
 
 const LARGE: Setup = Setup {
@@ -175,6 +177,20 @@ fn new_pod_starts_although_later_edit_has_failed() {
 }
 
 #[test]
+fn retry_of_failed_edit_does_not_interrupt_replay() {
+    let setup = Setup {
+        window: secs(3),
+        ..SINGLE
+    };
+    let mut world = reloaded(setup, &[New, ReloadOnly]);
+    world.change(Change::Edit(Typo));
+    world.within(30, |it| it.verdict() == Verdict::Failed);
+    let before = world.log.selectors(Typo).len();
+    recovers_from(&mut world, Change::Delete(0), 30);
+    assert_eq!(world.log.selectors(Typo).len(), before);
+}
+
+#[test]
 #[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn new_pod_that_is_never_healthy_starts_with_older_revision() {
     for setup in [SETUP, SINGLE] {
@@ -224,9 +240,15 @@ fn new_pod_that_is_never_healthy_restarts_for_fix() {
 fn rollback_repairs_program_that_ignores_stable_revision() {
     for reload in [Reload::Blind, Reload::Signal] {
         for base in [SETUP, SINGLE] {
-            let mut world = reloaded(Setup { reload, ..base }, &[New, Typo]);
-            world.change(Change::Edit(Unhealthy));
-            world.assert_settles(Failed, New);
+            for edit in [Unhealthy, Unready] {
+                let mut world = reloaded(Setup { reload, ..base }, &[New, Typo]);
+                world.change(Change::Edit(edit));
+                world.within(330, |it| it.group().failure().is_some());
+                // The only Pod first retries the edit with backoff, because a dependency may be down.
+                world.within(720, |it| it.all_run(New));
+                world.within(120, World::is_idle);
+                world.assert_settles(Failed, New);
+            }
         }
     }
 }

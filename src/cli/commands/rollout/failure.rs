@@ -350,9 +350,11 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
 /// Returns the lines of the Pod's error, and then the outcome with its reason, without repeating either.
 fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<String> {
     // The Pod's error can be the reason or its end, together with the private text that the rollout state omits.
+    let origin = format!(" (on Pod {pod})");
     let details: Vec<&str> = error
         .iter()
-        .filter(|line| !reason.contains(line.as_str()))
+        .map(|line| line.strip_suffix(&origin).unwrap_or(line))
+        .filter(|line| !reason.contains(line))
         .map(|line| match line.strip_prefix(reason) {
             Some(rest) => rest.trim_start_matches([':', ';', ' ']),
             None => line,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::replay::{Facts, Finding};
 use crate::member::Member;
 use crate::member::peer_view::PeerView;
-use crate::member::state::ContainerHistory;
+use crate::member::state::{ContainerHistory, Readiness};
 use crate::member::timer::is_due;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevisionId, Event, Failure, Group, Load, Local,
@@ -200,7 +200,7 @@ impl Member {
         })
     }
 
-    /// Returns when an unhealthy program must restart, because a reload may not have returned it to a revision that
+    /// Returns when an unhealthy or unready program must restart, because a reload may not have returned it to a revision that
     /// has worked.
     ///
     /// A failed reload leaves no doubt. A hook can also succeed although the program ignores the files, unless a
@@ -210,7 +210,8 @@ impl Member {
         let (revision, is_returning) = (attempt.revision(), self.state.returning().is_some());
         let has_started = self.group().map(|it| it.starts.last == Some(revision));
         let is_known = is_returning || self.has_copy_of(revision) || has_started == Some(true);
-        match self.cause()? {
+        let is_unready = attempt.readiness == Readiness::Unready;
+        match self.cause().or(is_unready.then_some(Cause::Health))? {
             Cause::Reload if is_known && self.local.health == MemberHealth::Failing => {
                 Some(attempt.since)
             }
