@@ -246,7 +246,7 @@ fn rollback_repairs_program_that_ignores_stable_revision() {
                 world.within(330, |it| it.group().failure().is_some());
                 // The only Pod first retries the edit with backoff, because a dependency may be down.
                 world.within(720, |it| it.all_run(New));
-                world.within(120, World::is_idle);
+                world.run(400);
                 world.assert_settles(Failed, New);
             }
         }

@@ -29,7 +29,19 @@ fn explanation(result: &ChangeResult, known: &str) -> Vec<String> {
         // If kubesup does not capture the program's output, the history knows nothing more.
         Some(reason) if reason == known => Vec::new(),
         Some(reason) => vec![reason.clone()],
-        None => result.errors.clone(),
+        None => {
+            // The time until the next attempt is no part of the cause.
+            let causes = result
+                .errors
+                .iter()
+                .filter_map(|it| it.split(", retrying in ").next());
+            let mut causes: Vec<_> = causes
+                .filter(|it| *it != known)
+                .map(str::to_owned)
+                .collect();
+            causes.dedup();
+            causes
+        }
     }
 }
 
@@ -44,8 +56,6 @@ pub(crate) fn program_error(
     let output = last_output(attempt.iter().copied());
     // A later entry only repeats the first error.
     let first = attempt.iter().find(|it| !it.result.errors.is_empty());
-    // The error of a reload is kubesup's own message, which is the reason too.
-    let first = first.filter(|it| it.action != ChangeAction::Reconfigure);
     let explanation = first.map(|it| explanation(&it.result, reason));
     output.or(explanation.map(last_lines)).unwrap_or_default()
 }
@@ -277,5 +287,7 @@ mod tests {
             error("reconfigure", "errors", json!(["known, retrying in 1s"])),
             [""; 0]
         );
+        let attempts = json!(["known: text, retrying in 1s", "known: text, retrying in 2s"]);
+        assert_eq!(error("reconfigure", "errors", attempts), ["known: text"]);
     }
 }
