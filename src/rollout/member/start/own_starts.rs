@@ -20,11 +20,10 @@ impl OwnStarts {
         if next.started_with.is_none() {
             return;
         }
-        let (had_result, has_result) =
-            (previous.start_result.is_some(), next.start_result.is_some());
-        if next.started_with != previous.started_with || (had_result && !has_result) {
+        let (was_done, is_done) = (previous.start_result.is_some(), next.start_result.is_some());
+        if next.started_with != previous.started_with || (was_done && !is_done) {
             (self.count, self.began) = (self.count.saturating_add(1), now);
-        } else if has_result && !had_result {
+        } else if is_done && !was_done {
             self.duration = Some(now.saturating_sub(self.began));
         }
     }
