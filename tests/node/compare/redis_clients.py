@@ -119,7 +119,7 @@ def log_in(connection: redis.Connection) -> None:
     for password in PASSWORDS:
         with contextlib.suppress(redis.ResponseError, redis.AuthenticationError):
             connection.send_command("AUTH", "default", password)
-            connection.read_response()
+            connection.read_response(disconnect_on_error=False)
             return
 
 
