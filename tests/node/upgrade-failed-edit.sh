@@ -15,7 +15,7 @@ previous=$1
 wait="kubesup rollout status statefulset/web --wait"
 
 set_image() { sed -i "s/image: kubesup:.*/image: kubesup:$1/" web/statefulset.yaml; } # TAG
-set_partition() { k patch statefulset web --patch "{spec: {updateStrategy: {rollingUpdate: {partition: $1}}}}" >/dev/null; } # ORDINAL
+set_partition() { k patch statefulset web --type=merge --patch "spec: {updateStrategy: {rollingUpdate: {partition: $1}}}" >/dev/null; } # ORDINAL
 count_upgraded() { project_pods '{.spec.initContainers[0].image}' | grep -c ":$NODE_KUBESUP_TAG$"; }
 replace_pod() { # NAME GREETING
   k delete pod "$1" >/dev/null

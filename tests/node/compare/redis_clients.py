@@ -116,11 +116,17 @@ def write_and_disconnect(client: redis.Redis, element: int) -> None:
 def log_in(connection: redis.Connection) -> None:
     """Sets up a new connection with the first password that the server accepts."""
     connection.on_connect()
-    for password in PASSWORDS:
-        with contextlib.suppress(redis.ResponseError, redis.AuthenticationError):
-            connection.send_command("AUTH", "default", password)
-            connection.read_response(disconnect_on_error=False)
-            return
+    # A refused password closes the connection. The next command opens it again, and must not call this function.
+    connection.redis_connect_func = None
+    try:
+        for password in PASSWORDS:
+            with contextlib.suppress(redis.ResponseError, redis.AuthenticationError):
+                connection.send_command("AUTH", "default", password)
+                connection.read_response()
+                return
+        connection.connect()
+    finally:
+        connection.redis_connect_func = log_in
 
 
 def call(address: str | None, *command: object, port: int = 6379):
