@@ -34,6 +34,7 @@ mod requests;
 mod retry;
 mod secrets;
 mod slot;
+mod stale_row;
 mod start;
 mod state;
 mod symptom;
@@ -113,6 +114,8 @@ pub struct Member {
     inherited_start: Option<ConfigMapRevisionId>,
     replay: Replay,
     own_starts: OwnStarts,
+    /// See [`Grant::has_stale_row`].
+    has_stale_row: bool,
     /// The result of a start, until the state shows it.
     unreported_start: Option<(ConfigMapRevisionId, StartResult)>,
     /// The revision that the previous container was trying or had failed, until [`Member::fail`] has handled it.
@@ -183,6 +186,7 @@ impl Member {
             inherited_start: handover.unproven_start,
             replay: Replay::default(),
             own_starts: OwnStarts::default(),
+            has_stale_row: false,
             unreported_start: None,
             interrupted,
             failed: None,
@@ -227,6 +231,7 @@ impl Member {
             events.push(Event::SlotTimeout);
         }
         self.forget_reported_start();
+        self.has_stale_row = self.stale_row_until().is_some_and(|at| now < at);
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
         outputs.extend(self.schedule(now).map(Output::Request));
         outputs
@@ -253,6 +258,7 @@ impl Member {
         Grant {
             attempt: self.granted_attempt().cloned(),
             replay: self.replay.phase(),
+            has_stale_row: self.has_stale_row,
             edits: self.decision.edits,
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
@@ -373,6 +379,7 @@ impl Member {
                 self.renewal_due_at(),
                 self.replay.deadline(),
                 self.start_test_ends_at(),
+                self.stale_row_until(),
                 self.return_restarts_at(),
             ]);
             deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));

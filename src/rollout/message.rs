@@ -200,6 +200,8 @@ pub struct Grant {
     pub attempt: Option<AttemptSpec>,
     /// Whether the program uses older revisions, because it cannot start with the member's choice.
     pub replay: ReplayPhase,
+    /// Whether the Pod must not be ready yet, because its row has the revision of the previous container.
+    pub has_stale_row: bool,
     /// The edits that are granted before their attempt begins.
     pub edits: Edits,
     /// The ConfigMaps that the member returns to after a failure, unless it has a reloaded copy.

@@ -225,14 +225,14 @@ impl World {
         }
         match self.setup.probe_target {
             ProbeTarget::Kubesup => {
-                let is_replaying =
-                    (pod.container.as_ref()).is_some_and(|it| it.service.is_replaying());
+                let is_held = (pod.container.as_ref())
+                    .is_some_and(|it| it.service.is_replaying() || it.service.has_stale_row());
                 // An HTTP check is a setting, which tolerates failures below its threshold.
                 let is_tolerated = || {
                     self.setup.has_http_check()
                         && self.service(index).snapshot().status.health.is_passing()
                 };
-                !is_replaying
+                !is_held
                     && (pod.program()).is_some_and(|it| {
                         (it.has_passed_last_check || is_tolerated()) && !it.is_leaving
                     })

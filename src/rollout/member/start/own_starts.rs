@@ -28,6 +28,10 @@ impl OwnStarts {
         }
     }
 
+    pub fn began(&self) -> Duration {
+        self.began
+    }
+
     /// Returns whether another program has run before the last one.
     pub fn is_repeated(&self) -> bool {
         self.count > 1
