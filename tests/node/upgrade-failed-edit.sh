@@ -50,7 +50,8 @@ for ordinal in 2 1 0; do
   await "Pod $ordinal has the new version" 90 '[ "$(count_upgraded)" = $((3 - ordinal)) ] && every_pod serves Bonjour'
   replace_pod web-0 Bonjour
   replace_pod web-2 Bonjour
-  expect 1 "$wait" 'rolled back'
+  # With a partition, the command reports the failure, and waits for the rest of the update.
+  expect 1 "$wait --timeout 10s" 'failed on web-'
   pass "with $((3 - ordinal)) of 3 Pods upgraded, new Pods start with the stable revision"
 done
 
