@@ -173,8 +173,11 @@ impl Member {
 
     /// Returns how long this member lets others go first, if many of them want to make the same write.
     pub(super) fn herd_delay(&self) -> Duration {
-        // The container can exit at any moment, and no remaining member may know about the change.
-        if self.local.terminating {
+        // The container can exit at any moment, and no remaining member may know about the change. In a release, the new
+        // Pods know, and an old Pod that became the planner would only add a term that every member must follow.
+        let is_release = (self.own_workload().zip(self.waves()))
+            .is_some_and(|(own, waves)| own.template != waves.overview.workload.template);
+        if self.local.terminating && !is_release {
             return Duration::ZERO;
         }
         let replicas = self.group_size().max(1);
