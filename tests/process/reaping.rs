@@ -99,26 +99,30 @@ fn idle_supervisor_rarely_wakes_up() {
         .flag("--name", "demo")
         .start();
     kubesup.main_pid();
-    let sleeps = || -> u64 {
+    let thread_field = |name: &str| -> Vec<String> {
         let tasks = std::fs::read_dir(format!("/proc/{}/task", kubesup.pid())).expect("kubesup");
-        let counts = tasks.flatten().filter_map(|task| {
+        let values = tasks.flatten().filter_map(|task| {
             let status = std::fs::read_to_string(task.path().join("status")).ok()?;
-            let count = status
-                .lines()
-                .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
-            count.and_then(|count| count.trim().parse::<u64>().ok())
+            let value = status.lines().find_map(|line| line.strip_prefix(name))?;
+            Some(value.trim().to_owned())
         });
-        counts.sum()
+        values.collect()
+    };
+    let sleeps = || -> u64 {
+        let counts = thread_field("voluntary_ctxt_switches:").into_iter();
+        counts.map(|it| it.parse::<u64>().expect("a count")).sum()
     };
     let settled = wait_for("startup has finished", WAIT_TIMEOUT, || {
         let before = sleeps();
         // The test measures an idle interval and does not wait for a condition.
         std::thread::sleep(Duration::from_millis(500));
+        // A thread that waits for the disk or for a CPU does not wake up either, but still has work.
+        let states = thread_field("State:");
         let after = sleeps();
-        if after - before <= 2 {
+        if after.abs_diff(before) <= 2 && states.iter().all(|it| it.starts_with('S')) {
             Ok(after)
         } else {
-            Err(after - before)
+            Err((before, after, states))
         }
     });
     std::thread::sleep(Duration::from_secs(8));
