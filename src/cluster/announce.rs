@@ -14,7 +14,8 @@ use kubesup_service::snapshot::Snapshot;
 use kubesup_state::rbac::Permission;
 use tokio::sync::watch;
 
-use super::status::invalid_field;
+use super::sanitize::sanitize;
+use super::status::{invalid_field, lacks_permission};
 use super::timeouts::CALL;
 
 /// Delay before kubesup retries an Event or role label write after a 403 response.
@@ -92,7 +93,8 @@ fn is_final(error: &kube::Error, right: Permission) -> Option<String> {
         ));
     }
     match status.code {
-        403 => Some(format!("403 forbidden; {}", right.grant(&[]))),
+        403 if lacks_permission(status) => Some(format!("403 forbidden; {}", right.grant(&[]))),
+        403 => Some(format!("403 forbidden: {}", sanitize(&status.message))),
         404 => Some(format!("404 not found: {}", status.message)),
         _ => None,
     }
@@ -152,9 +154,17 @@ mod tests {
             let status: Status = serde_json::from_value(status).unwrap();
             is_final(&kube::Error::Api(Box::new(status)), rbac::POD_ROLE)
         };
-        let forbidden = final_reason(403, "");
+        let forbidden = |message: &str| {
+            let status = serde_json::json!({"code": 403, "details": {}, "message": message});
+            let error = kube::Error::Api(serde_json::from_value(status).unwrap());
+            is_final(&error, rbac::POD_ROLE)
+        };
         assert_eq!(
-            forbidden.as_deref(),
+            forbidden("exceeded quota: events").as_deref(),
+            Some("403 forbidden: exceeded quota: events")
+        );
+        assert_eq!(
+            forbidden("").as_deref(),
             Some(
                 "403 forbidden; grant {apiGroups: [\"\"], resources: [pods], verbs: [patch]} (kubesup \
                  rbac prints the complete Role)"

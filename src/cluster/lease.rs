@@ -17,7 +17,7 @@ use kubesup_settings::names::is_name;
 use kubesup_state::rbac::LEASE_WRITES;
 
 use super::sanitize::sanitize;
-use super::status::invalid_field;
+use super::status::{invalid_field, lacks_permission};
 
 /// The annotation for the term that the holder released.
 pub const RELEASED_TERM: &str = "kubesup.dev/released-term";
@@ -286,7 +286,7 @@ struct UnexpectedList;
 /// Formats a write error, such as `cannot write Lease: shop/x: 403 forbidden; grant {…}`.
 pub fn write_error_message(namespace: &str, name: &str, error: &kube::Error) -> String {
     let cause = match error {
-        _ if is_forbidden(error) => {
+        kube::Error::Api(status) if lacks_permission(status) => {
             let grant = LEASE_WRITES.grant(&[name.to_owned()]);
             format!("403 forbidden; {grant}")
         }

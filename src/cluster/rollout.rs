@@ -9,11 +9,11 @@ mod shards;
 use std::collections::BTreeMap;
 
 use futures::{Stream, StreamExt as _, stream};
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{ListParams, PatchParams};
 use kube::core::{ObjectMeta, PartialObjectMeta};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt as _};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::{
     ConfigMapRevision, Patch, Peer, RolloutState, STATE_ANNOTATION, SecretsId, StateError,
@@ -22,9 +22,9 @@ use kubesup_rollout::{
 pub use kubesup_rollout::{ErrorKind, RolloutError};
 use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::rbac::{
-    CONFIG_MAPS, ENDPOINT_SLICES, Permission, ROLLOUT_STATE, ROLLOUT_WRITES, SECRETS,
+    CONFIG_MAPS, ENDPOINT_SLICES, PODS, Permission, ROLLOUT_STATE, ROLLOUT_WRITES, SECRETS,
 };
-use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchError, WatchKey, WatchUpdate};
+use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchError, WatchKey, WatchUpdate, pod};
 use tokio::sync::{mpsc, watch};
 
 use super::access::{AccessError, Object, classify_error};
@@ -38,6 +38,9 @@ use super::watch::watch_one;
 /// The owner of the fields that kubesup writes. Flux removes fields whose owner starts with `kubectl`, so the name must
 /// not depend on the executable, which can be a kubectl plugin.
 const FIELD_MANAGER: &str = "kubesup";
+
+/// The number of Pods in one response. A decoded page must fit into the 64 MiB of the gate.
+const PODS_PER_PAGE: u32 = 100;
 
 /// The rollout state at one version of the state object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -202,6 +205,26 @@ impl GroupRollout {
         let (selected, operation) = self.slices_query();
         let list = call(&operation, ENDPOINT_SLICES.grant(&[]), api.list(&selected)).await?;
         Ok(kubesup_state::peers(&list.items, &self.service))
+    }
+
+    /// Reads the Pods with these labels, and adds the number of restarts to each peer.
+    pub async fn add_restarts(&self, peers: &mut [Peer], labels: &str) -> Result<(), RolloutError> {
+        let (api, mut restarts) = (self.api::<Pod>(), BTreeMap::new());
+        let operation = format!("list the Pods in {}", self.namespace);
+        let mut selected = ListParams::default().labels(labels).limit(PODS_PER_PAGE);
+        loop {
+            let page = call(&operation, PODS.grant(&[]), api.list(&selected)).await?;
+            let counts = (page.items.iter()).map(|it| (it.name_any(), pod::restarts(it)));
+            restarts.extend(counts);
+            selected.continue_token = page.metadata.continue_.filter(|it| !it.is_empty());
+            if selected.continue_token.is_none() {
+                break;
+            }
+        }
+        for peer in peers {
+            peer.restarts = restarts.get(&peer.name).copied();
+        }
+        Ok(())
     }
 
     /// Returns the parameters that select the EndpointSlices of the peer Service, and the operation for an error.

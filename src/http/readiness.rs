@@ -215,12 +215,6 @@ fn running(snapshot: &Snapshot) -> Vec<String> {
         let reason = "the program has started with an older revision, and has not reloaded the later ones yet";
         return vec![reason.to_owned()];
     }
-    if status.pid.is_some() && snapshot.has_stale_row {
-        return vec![
-            "the container has restarted with another revision, and has not reported it yet"
-                .to_owned(),
-        ];
-    }
     if status.pid.is_some() {
         return Vec::new();
     }

@@ -10,6 +10,7 @@
 //! | The target gets another canary. | [`follow_template`], and [`advance`] after a fix |
 //! | The target becomes [proven](Stage::Proven). | [`end_trial`] |
 //! | The target repairs a member. | [`record_repair`] |
+//! | Another member may become the canary. | [`Group::remove_canary`] |
 //! | The target fails. | [`record_failure`] |
 //! | A revision becomes stable. | [`complete`], [`adopt_common_revision`] and [`Group::propose`] |
 //!
@@ -168,7 +169,8 @@ pub fn record_failure(
     Some(Event::Failed(revision, failure.clone()))
 }
 
-/// Rule 8: makes the own copy of all members stable. Their Pods are new, and the stable revision may not work with them.
+/// Rule 8: makes the own copy of all members stable. That happens if all Pods were replaced and started with an edit.
+/// The stable revision may not work with those Pods.
 fn adopt_common_revision(group: &mut Group, seen: &Observation<'_>) {
     if let Some(common) = group.common_revision()
         && common != group.stable

@@ -60,6 +60,7 @@ pub struct Entry {
     #[serde(flatten)]
     pub origin: Origin,
     /// Whether another edit has replaced it before it became stable. A program that ignores that edit still uses it.
+    /// It is also set for each revision that a member has restored after a reset.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_superseded: bool,
 }
@@ -81,7 +82,8 @@ pub(crate) struct Addition {
     pub copy: Option<ConfigMapRevision>,
     /// The stable revision before the write, unless it has other ConfigMaps.
     pub previous: Option<ConfigMapRevisionId>,
-    /// The edits that the writer's program has loaded between the two, with the oldest first.
+    /// The revisions that the writer's program has loaded between the two, with the oldest first. Without `previous`,
+    /// they go back to its start.
     pub superseded: Vec<ConfigMapRevision>,
 }
 

@@ -34,7 +34,6 @@ mod requests;
 mod retry;
 mod secrets;
 mod slot;
-mod stale_row;
 mod start;
 mod state;
 mod symptom;
@@ -53,7 +52,7 @@ pub use self::reconnection::{MAX_RECONNECT_DELAY, RECONNECT_DELAY_FACTOR};
 use self::retry::Retries;
 use self::secrets::Replacement;
 use self::slot::{Disruption, Need};
-use self::start::own_starts::OwnStarts;
+use self::start::own_starts::{InheritedStart, OwnStarts};
 use self::start::replay::Replay;
 use self::state::{
     Attempt, ContainerHistory, MemberState, PodMilestone, PriorHealth, Readiness, ReturnRestart,
@@ -110,12 +109,10 @@ pub struct Member {
     copies: Copies,
     /// The last revision with which the program of this Pod could not start.
     failed_start: Option<ConfigMapRevisionId>,
-    /// The revision with which the previous container could not start, until the replay has handled it.
-    inherited_start: Option<ConfigMapRevisionId>,
+    /// The failed start of the previous container, until the replay has handled it.
+    inherited_start: Option<InheritedStart>,
     replay: Replay,
     own_starts: OwnStarts,
-    /// See [`Grant::has_stale_row`].
-    has_stale_row: bool,
     /// The result of a start, until the state shows it.
     unreported_start: Option<(ConfigMapRevisionId, StartResult)>,
     /// The revision that the previous container was trying or had failed, until [`Member::fail`] has handled it.
@@ -183,10 +180,9 @@ impl Member {
             replacement: None,
             copies: Copies::new(own_copy),
             failed_start: handover.unproven_start,
-            inherited_start: handover.unproven_start,
+            inherited_start: InheritedStart::of(handover),
             replay: Replay::default(),
             own_starts: OwnStarts::default(),
-            has_stale_row: false,
             unreported_start: None,
             interrupted,
             failed: None,
@@ -231,7 +227,6 @@ impl Member {
             events.push(Event::SlotTimeout);
         }
         self.forget_reported_start();
-        self.has_stale_row = self.stale_row_until().is_some_and(|at| now < at);
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
         outputs.extend(self.schedule(now).map(Output::Request));
         outputs
@@ -258,7 +253,6 @@ impl Member {
         Grant {
             attempt: self.granted_attempt().cloned(),
             replay: self.replay.phase(),
-            has_stale_row: self.has_stale_row,
             edits: self.decision.edits,
             caches_only_own_copy: self.decision.caches_only_own_copy,
             own_copy: self.own_copy().cloned(),
@@ -281,6 +275,12 @@ impl Member {
         if self.history == ContainerHistory::New || self.replay.phase() != ReplayPhase::Idle {
             let written = self.reported.written.as_ref().map(ConfigMapRevision::id);
             handover.unproven_start = written.or(self.failed_start);
+        }
+        if matches!(
+            self.replay.phase(),
+            ReplayPhase::Reading | ReplayPhase::Replaying
+        ) {
+            handover.replayed = self.attempted();
         }
         if !self.is_alone() {
             handover.unproven_start = handover.unproven_start.or(self.reported.failed_start);
@@ -379,7 +379,6 @@ impl Member {
                 self.renewal_due_at(),
                 self.replay.deadline(),
                 self.start_test_ends_at(),
-                self.stale_row_until(),
                 self.return_restarts_at(),
             ]);
             deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));
@@ -468,6 +467,9 @@ impl Member {
                 {
                     let is_trusted = self.history < ContainerHistory::StayedReady;
                     self.replay.receive(older, is_trusted);
+                    if is_trusted && self.own_copy().is_some_and(|it| it.id() == *revision) {
+                        self.copies.set_past(older.iter().rev().cloned().collect());
+                    }
                 }
                 return self.client.receive(self.config.id, response, now);
             }
@@ -601,7 +603,10 @@ impl Member {
 
     /// Makes the transitions that keep the attempted revision.
     fn settle(&mut self, now: Duration) {
-        if (is_due(self.return_restarts_at(), now) || self.refuses_started_revision())
+        let needs_start = is_due(self.return_restarts_at(), now)
+            || self.refuses_started_revision()
+            || self.lacks_start_test();
+        if needs_start
             && let Some(attempt) = self.state.attempt_mut()
             && !std::mem::replace(&mut attempt.spec.needs_start, true)
         {

@@ -50,6 +50,9 @@ pub enum Scope {
 pub struct Handover {
     /// The revision with which the program could not start, if the container exits now.
     pub unproven_start: Option<ConfigMapRevisionId>,
+    /// The revision in whose place a replay has tried `unproven_start`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replayed: Option<ConfigMapRevisionId>,
     /// The revision that has failed, if the container exits now. A group records this in its state instead.
     pub failed: Option<(ConfigMapRevisionId, Cause)>,
     /// How often a failure of the latest revision has expired.
@@ -152,6 +155,8 @@ pub struct Local {
     /// Whether this Pod has the `Ready` condition. It replaces the Pod's endpoint while the member does not watch its
     /// peers.
     pub is_ready: bool,
+    /// How often this Pod's containers have restarted, according to its status.
+    pub restarts: u32,
     /// Whether the service needs to know its peers: for a leader, for `min-members`, or because a template lists them.
     /// Such a member does not take part in a large group.
     pub needs_peers: bool,
@@ -200,8 +205,6 @@ pub struct Grant {
     pub attempt: Option<AttemptSpec>,
     /// Whether the program uses older revisions, because it cannot start with the member's choice.
     pub replay: ReplayPhase,
-    /// Whether the Pod must not be ready yet, because its row has the revision of the previous container.
-    pub has_stale_row: bool,
     /// The edits that are granted before their attempt begins.
     pub edits: Edits,
     /// The ConfigMaps that the member returns to after a failure, unless it has a reloaded copy.

@@ -58,12 +58,24 @@ impl Patch {
         }
     }
 
-    /// Also stores the edits that precede a new stable revision in `loaded`, which has the oldest first.
-    pub(crate) fn store_superseded(&mut self, loaded: &[ConfigMapRevision]) {
-        if let Some(addition) = self.addition.as_mut().filter(|it| it.previous.is_some()) {
-            let earlier = loaded.iter().take_while(|it| it.id() != addition.revision);
-            addition.superseded = earlier.cloned().collect();
-        }
+    /// Also stores the revisions that precede a new stable revision, and that the history lacks. The writer's program
+    /// has loaded `edits` since the previous stable revision, and `all` since its start. Both have the oldest first.
+    pub(crate) fn store_predecessors<'a>(
+        &mut self,
+        edits: &'a [ConfigMapRevision],
+        all: impl Iterator<Item = &'a ConfigMapRevision>,
+    ) {
+        let Some(addition) = &mut self.addition else {
+            return;
+        };
+        let mut loaded: Vec<_> = match addition.previous {
+            Some(_) => edits.to_vec(),
+            None => all.cloned().collect(),
+        };
+        loaded.dedup();
+        let position = loaded.iter().rposition(|it| it.id() == addition.revision);
+        loaded.truncate(position.unwrap_or(loaded.len()));
+        addition.superseded = loaded;
     }
 
     /// Returns the `resourceVersion` that the patch requires.

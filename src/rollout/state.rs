@@ -1,5 +1,7 @@
 //! Defines the state that a group shares, and its JSON format.
 
+mod grouped;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -207,6 +209,9 @@ pub struct Row {
     pub disputes_failure: bool,
     /// Whether an exit of the container fails `revision`, because the program worked before it received the revision.
     pub exit_fails: bool,
+    /// How often the Pod's containers had restarted when the member was last available. An earlier release omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<u32>,
     /// The Pod's template, or else the workload's template at the time that the Pod first read it.
     pub template: Option<TemplateId>,
     /// The Pod's revision hash label.
@@ -219,6 +224,11 @@ impl Row {
     /// Returns whether the member has tried the revision, and keeps other files because of an error.
     pub fn lacks(&self, revision: ConfigMapRevisionId) -> bool {
         self.revision != revision && self.load == Load::Rejected(revision)
+    }
+
+    /// Returns whether the row may describe a previous container of this Pod. The next one can have another revision.
+    pub(crate) fn precedes_restart(&self, pod: &Peer) -> bool {
+        (self.restarts.zip(pod.restarts)).is_some_and(|(reported, current)| reported < current)
     }
 
     /// Returns how long the row can stay unchanged while its member holds a slot or is the canary. A running member has
@@ -678,39 +688,5 @@ impl Group {
     pub(crate) fn budget(&self, members: usize) -> usize {
         let limits = self.rows.values().map(|row| row.settings.max_unavailable);
         limits.map(|limit| limit.of(members)).min().unwrap_or(1)
-    }
-}
-
-/// Stores equal rows once, with a list of Pods, because every write sends the annotation to every member.
-mod grouped {
-    use serde::{Deserializer, Serializer};
-
-    use super::{BTreeMap, Deserialize, PodId, Row, Serialize};
-
-    #[derive(Serialize, Deserialize)]
-    struct SharedRow {
-        row: Row,
-        pods: Vec<PodId>,
-    }
-
-    pub fn serialize<S: Serializer>(rows: &BTreeMap<PodId, Row>, to: S) -> Result<S::Ok, S::Error> {
-        let mut groups = BTreeMap::<Row, Vec<PodId>>::new();
-        for (id, row) in rows {
-            groups.entry(*row).or_default().push(*id);
-        }
-        to.collect_seq(
-            groups
-                .into_iter()
-                .map(|(row, pods)| SharedRow { row, pods }),
-        )
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<BTreeMap<PodId, Row>, D::Error> {
-        let groups = Vec::<SharedRow>::deserialize(from)?.into_iter();
-        Ok(groups
-            .flat_map(|SharedRow { row, pods }| pods.into_iter().map(move |id| (id, row)))
-            .collect())
     }
 }

@@ -36,6 +36,8 @@ pub struct Peer {
     pub serving: bool,
     /// The endpoint's `terminating` condition.
     pub terminating: bool,
+    /// The Pod's current [`Row::restarts`], if the caller has read the Pod. The members know only their own.
+    pub restarts: Option<u32>,
 }
 
 impl Peer {
@@ -123,7 +125,7 @@ pub struct MemberSummary {
     pub id: PodId,
     /// Whether the Pod is serving.
     pub available: bool,
-    /// The member's row, or `None` if it has not joined.
+    /// The member's row, or `None` if its current container has not joined.
     pub row: Option<Row>,
 }
 
@@ -336,6 +338,9 @@ pub enum Problem {
         "a change to a Secret or a watched file waits, because the rolling update replaces this Pod; if the change is not a part of that release, it proceeds after rollout-timeout; otherwise, finish or undo the update, or run kubesup rollout promote"
     )]
     SecretHeld,
+    /// The caller cannot read the Pods.
+    #[error("cannot verify that no container has restarted since its last report: {0}")]
+    UnreadablePods(RolloutError),
     /// The caller cannot read a Secret.
     #[error("cannot verify that the Pods have the current Secrets: {0}")]
     UnreadableSecret(RolloutError),
@@ -372,7 +377,10 @@ impl Summary {
         for peer in peers.iter().filter(|peer| !peer.terminating) {
             *users.entry(peer.id).or_default() += 1;
         }
-        let row = |id| group?.rows.get(id).filter(|_| users.get(id) == Some(&1));
+        let row = |peer: &Peer| {
+            let row = group?.rows.get(&peer.id)?;
+            (users.get(&peer.id) == Some(&1) && !row.precedes_restart(peer)).then_some(*row)
+        };
         let mut members: Vec<_> = peers
             .iter()
             .filter(|peer| !peer.terminating)
@@ -380,7 +388,7 @@ impl Summary {
                 name: peer.name.clone(),
                 id: peer.id,
                 available: peer.serving,
-                row: row(&peer.id).copied(),
+                row: row(peer),
             })
             .collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
@@ -604,6 +612,7 @@ pub(crate) fn annotated_phase(state: &RolloutState) -> Option<RolloutPhase> {
         id: *id,
         serving: true,
         terminating: false,
+        restarts: None,
     };
     let peers: Vec<_> = group.rows.keys().map(peer).collect();
     Some(

@@ -409,6 +409,7 @@ impl Rollout {
             leader: facts.leadership.leader_term().is_some(),
             promotion: facts.leadership.promotion(facts.program),
             is_ready: facts.store.is_pod_ready(),
+            restarts: facts.store.pod_restarts(),
             needs_peers: configuration.needs_peers(),
             terminating: facts.observed.termination.is_some(),
         }

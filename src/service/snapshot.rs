@@ -60,8 +60,6 @@ pub struct Snapshot {
     pub missing_members: Option<String>,
     /// Whether the program may have an older revision, because it cannot start with the stable revision.
     pub is_replaying: bool,
-    /// Whether the rollout state still has the revision of the previous container.
-    pub has_stale_row: bool,
     /// Why a planned restart is waiting for other members.
     pub restart_wait: Option<&'static str>,
     /// Whether the `check` hook is validating an update.
@@ -159,7 +157,6 @@ impl Snapshot {
             && self.waiting_for_binds == other.waiting_for_binds
             && self.missing_members == other.missing_members
             && self.is_replaying == other.is_replaying
-            && self.has_stale_row == other.has_stale_row
             && self.restart_wait == other.restart_wait
             && self.checking == other.checking
             && self.first_check_errors == other.first_check_errors

@@ -300,6 +300,7 @@ impl ServiceMember {
             id: PodId::of(&self.member_id),
             serving: self.serving,
             terminating: self.terminating,
+            restarts: None,
         }
     }
 

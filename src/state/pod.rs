@@ -336,10 +336,19 @@ pub fn has_secrets(pod: &Pod) -> bool {
 
 /// Returns the kubelet's status of a container or an init container.
 pub fn container_status<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerStatus> {
-    let status = pod.status.as_ref()?;
-    let statuses = [&status.container_statuses, &status.init_container_statuses];
-    let mut statuses = statuses.into_iter().flatten().flatten();
-    statuses.find(|status| status.name == name)
+    container_statuses(pod).find(|status| status.name == name)
+}
+
+/// Returns how often the kubelet has restarted any container of the Pod.
+pub fn restarts(pod: &Pod) -> u32 {
+    let counts = container_statuses(pod).map(|status| status.restart_count.unsigned_abs());
+    counts.fold(0, u32::saturating_add)
+}
+
+fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    let lists =
+        (pod.status.iter()).flat_map(|it| [&it.container_statuses, &it.init_container_statuses]);
+    lists.flatten().flatten()
 }
 
 fn env_from(container: &ApiContainer) -> impl Iterator<Item = (Part, String)> {

@@ -90,6 +90,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
             is_fallback: *greeting == stable,
             disputes_failure: false,
             exit_fails: false,
+            restarts: None,
             is_unchanged: false,
             check: kubesup_rollout::CheckResult::Passed,
             template: None,

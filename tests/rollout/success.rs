@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt;
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::assert_outcome;
@@ -683,4 +684,22 @@ fn wrong_fix_rolls_back_past_edit_that_hangs_leader() {
     assert_outcome(&group.wait("3m"), 1, "check hook");
     assert_eq!(group.state()["stable"], old);
     group.settle("Failed", "old");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_does_not_count_report_of_previous_container() {
+    let mut group = Group::new(1);
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    // The kubelet reports a new container, which cannot write its row.
+    group.kubesup(0).signal(Signal::STOP.as_raw());
+    group.frozen = Some(0);
+    let container =
+        json!({"name": "demo", "image": "demo", "imageID": "", "ready": true, "restartCount": 1});
+    (group.namespace).status("demo-0", json!({"containerStatuses": [container]}));
+    let status = group.command(&["status"]);
+    assert_outcome(&status, 0, "waiting for demo-0 to become healthy and join");
+    group.kubesup(0).signal(Signal::CONT.as_raw());
+    group.frozen = None;
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
 }

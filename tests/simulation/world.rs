@@ -374,10 +374,21 @@ impl World {
 
     fn summary_with(&self, workload: Option<Workload>) -> Summary {
         let secrets = Some(objects::secrets_id(self.setup, self.secret()));
+        let with_restarts = |peers: Vec<Peer>| -> Vec<Peer> {
+            let pods = self.endpoints().map(|(index, ..)| self.pods.get(index));
+            let add = |(peer, pod): (Peer, Option<&Pod>)| Peer {
+                restarts: pod.map(|it| it.crashes),
+                ..peer
+            };
+            peers.into_iter().zip(pods).map(add).collect()
+        };
         if self.state.is_large() {
-            return Summary::of_large_group(&self.state, &self.survey(workload), secrets);
+            let mut survey = self.survey(workload);
+            survey.peers = with_restarts(survey.peers);
+            return Summary::of_large_group(&self.state, &survey, secrets);
         }
-        Summary::new(&self.state, &self.peers(), workload.as_ref(), secrets)
+        let peers = with_restarts(self.peers());
+        Summary::new(&self.state, &peers, workload.as_ref(), secrets)
     }
 
     /// Returns the result of `kubesup rollout status --wait`.

@@ -68,6 +68,7 @@ mod tests {
             is_fallback: true,
             disputes_failure: false,
             exit_fails: false,
+            restarts: None,
             is_unchanged: false,
             check: kubesup_rollout::CheckResult::Passed,
             template: None,

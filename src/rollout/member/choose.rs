@@ -7,7 +7,7 @@ use super::start::{self, Start};
 use super::{Attempt, ContainerHistory, Member, MemberState, ReturnRestart};
 use crate::{
     AttemptSpec, Cause, ConfigMapRevision, ConfigMapRevisionId, Edits, Event, Group, MemberHealth,
-    ReplayPhase, Stage,
+    ReplayPhase,
 };
 
 /// The reason for a change of the revision, which determines the next state.
@@ -159,10 +159,7 @@ impl Member {
         } else {
             None
         };
-        let tests_start = choice == Choice::Try
-            && self.group().is_some_and(|it| {
-                it.stage == Stage::Canary && it.target == revision && it.starts.needs_test(revision)
-            });
+        let tests_start = choice == Choice::Try && self.needs_start_test(revision);
         if tests_start {
             self.repeat_start(revision);
         }

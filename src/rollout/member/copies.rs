@@ -9,6 +9,9 @@ use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Scop
 /// The maximum number of edits that a member keeps while none becomes stable. At the limit, it forgets the oldest.
 const MAX_EDITS: usize = 10;
 
+/// The maximum size of the revisions that a member keeps from before its own copy. Only a reset needs them.
+const MAX_PAST_BYTES: usize = 256 * 1024;
+
 /// The revisions that have worked on this member.
 #[derive(Debug)]
 pub struct Copies {
@@ -18,6 +21,9 @@ pub struct Copies {
     reloaded: Option<ConfigMapRevision>,
     /// The edits with which the program has worked since it had the stable revision, with the oldest first.
     edits: Vec<ConfigMapRevision>,
+    /// The revisions that the group has had before the own copy, with the oldest first. They restore the group's
+    /// [history](crate::history) after a reset.
+    past: Vec<ConfigMapRevision>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +43,7 @@ impl Copies {
             own: cached.map_or(OwnCopy::Missing { trusted: None }, OwnCopy::Provisional),
             reloaded: None,
             edits: Vec::new(),
+            past: Vec::new(),
         }
     }
 
@@ -47,6 +54,22 @@ impl Copies {
 
     pub fn edits(&self) -> &[ConfigMapRevision] {
         &self.edits
+    }
+
+    /// Returns the consecutive revisions that the member still has, with the oldest first.
+    pub fn loaded(&self) -> impl Iterator<Item = &ConfigMapRevision> {
+        self.past.iter().chain(self.own()).chain(&self.edits)
+    }
+
+    /// Replaces the revisions that precede the own copy, and forgets the oldest ones at the limits.
+    pub fn set_past(&mut self, mut past: Vec<ConfigMapRevision>) {
+        let mut size = 0;
+        let newest = past.iter().rev().take(MAX_EDITS).take_while(|it| {
+            size += it.size();
+            size <= MAX_PAST_BYTES
+        });
+        let excess = past.len() - newest.count();
+        self.past = past.split_off(excess);
     }
 
     pub fn reloaded(&self) -> Option<&ConfigMapRevision> {
@@ -108,6 +131,26 @@ impl Member {
         self.copies.edits = edits.split_off(edits.len().saturating_sub(MAX_EDITS));
     }
 
+    /// Keeps the revisions that precede the stable revision, which is about to become the own copy.
+    fn track_past(&mut self) {
+        let (Some(group), Some(own)) = (self.group(), self.own_copy()) else {
+            return;
+        };
+        let is_needed = group.starts.proven() != Some(group.stable);
+        if is_needed && own.id() == group.stable {
+            return;
+        }
+        // A revision that this member has missed may have revoked access.
+        let has_no_gap = group.previous.is_some_and(|(it, _)| it == own.id());
+        let mut past = Vec::new();
+        if is_needed && has_no_gap {
+            past.extend(self.copies.past.iter().chain([own]).cloned());
+            let edits = self.copies.edits.iter();
+            past.extend(edits.take_while(|it| it.id() != group.stable).cloned());
+        }
+        self.copies.set_past(past);
+    }
+
     /// Keeps the attempted revision if it is stable, or is the first that works.
     pub(super) fn track_copies(&mut self, now: Duration) {
         let Some(attempted) = self.attempt_spec().map(|it| it.config_maps.clone()) else {
@@ -119,6 +162,7 @@ impl Member {
             Scope::Alone { .. } => self.progress() == Some(&AttemptProgress::Verified),
         };
         if is_stable {
+            self.track_past();
             self.copies.reloaded = None;
             self.copies.edits.clear();
             self.copies.own = match self.history {

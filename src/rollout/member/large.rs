@@ -188,6 +188,7 @@ impl Member {
                 id: self.config.id,
                 serving: self.local.is_ready,
                 terminating: self.local.terminating,
+                restarts: None,
             }]);
         }
         self.follow_workload();

@@ -195,7 +195,7 @@ impl Member {
         };
         // The kubelet can stop a container whose program has closed its ports, before any program has run the edit.
         let awaits_start = drain.is_some() && attempt.in_use_since.is_none();
-        Some(Row {
+        let mut row = Row {
             revision,
             slot: decision.slot(),
             drain,
@@ -210,10 +210,23 @@ impl Member {
                 && revision == group.target
                 && self.copies.is_stable(revision),
             exit_fails: !is_fallback && is_witness && !awaits_start && !self.may_be_crash_looping(),
+            restarts: old.and_then(|it| it.restarts),
             template: self.template,
             template_hash: self.config.template_hash,
             settings: self.config.settings,
-        })
+        };
+        let is_updating = (group.rows.values()).any(|it| it.template_hash != row.template_hash);
+        let keeps_restarts = match old {
+            None => false,
+            // A Pod of an earlier release drops the count with each write, and all other members would restore it.
+            Some(old) if old.restarts.is_none() => is_updating && old == row,
+            // A row that changes in a crash loop would never expire.
+            Some(_) => self.is_down(),
+        };
+        if !keeps_restarts {
+            row.restarts = row.restarts.max(Some(self.local.restarts));
+        }
+        Some(row)
     }
 
     /// Returns the attempted revision, unless it was rejected and the program still has the previous files.

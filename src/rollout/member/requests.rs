@@ -39,7 +39,7 @@ impl Member {
         }
         let mut request = (self.client).schedule(self.config.id, reads, write, urgency, now);
         if let Some(Request::Write(patch)) = &mut request {
-            patch.store_superseded(self.copies.edits());
+            patch.store_predecessors(self.copies.edits(), self.copies.loaded());
             self.forget_planned_write();
         }
         request.or_else(|| self.schedule_large(now))
@@ -74,8 +74,12 @@ impl Member {
         if row.is_some_and(|row| row.slot.is_some() || self.is_only_member_with(row)) {
             return Urgency::After(Duration::ZERO);
         }
-        // The role does not determine a member's next step.
-        let progress = |row: &Row| Row { role: None, ..*row };
+        // These fields do not determine a member's next step.
+        let progress = |row: &Row| Row {
+            role: None,
+            restarts: None,
+            ..*row
+        };
         let is_rival = |peer: &Peer| {
             let theirs = group.and_then(|group| group.rows.get(&peer.id));
             peer.is_available() && theirs.map(progress) == row.map(progress)

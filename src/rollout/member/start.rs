@@ -5,6 +5,7 @@
 //! stable revision. `copies.rs` chooses it.
 //!
 //! If a program cannot start with the stable revision, at any time in its container, [`replay`] tries the older ones.
+//! It does not if a new Pod has started with that revision, or if a Pod of a previous template is still available.
 
 pub(super) mod facts;
 pub(super) mod own_starts;
@@ -53,7 +54,7 @@ pub enum UseLatest {
     Passed,
     /// This Pod has a new template, which must fail with a bad edit, so that its release fails.
     Release,
-    /// No working Pod tries it first.
+    /// There is no working Pod that could try it first.
     NoCanary,
     /// The program could not start with the fallback.
     FallbackCannotStart,
@@ -147,8 +148,8 @@ fn preference(facts: &Facts<'_>, latest: ConfigMapRevisionId) -> Preference {
 
 /// Returns whether a program that cannot start with one revision tries the other.
 ///
-/// A Pod of a new template must fail with a bad edit, so that its release fails. That no longer applies after the update,
-/// if the edit has passed its canary or has arrived later.
+/// A Pod of a new template must fail with a bad edit, so that its release fails. Once the rolling update has ended, the
+/// Pod may alternate too, if the edit has passed its canary or has arrived after the update.
 fn may_alternate(facts: &Facts<'_>, group: &Group, latest: ConfigMapRevisionId) -> bool {
     if facts.template_if_stable.is_some() || facts.own_copy.is_some() {
         return true;

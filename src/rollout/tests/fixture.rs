@@ -144,6 +144,7 @@ pub fn stable_row() -> Row {
         is_fallback: true,
         disputes_failure: false,
         exit_fails: false,
+        restarts: Some(0),
         template: Some(TemplateId::of(OLD)),
         template_hash: Some(TemplateHash::of(OLD)),
         settings: SETTINGS,
@@ -447,6 +448,7 @@ impl Fixture {
             id: PodId::of(pod),
             serving,
             terminating,
+            restarts: None,
         });
         self.send(Input::Peers(self.peers.clone()));
         self

@@ -24,6 +24,7 @@ pub(super) fn group() -> Group {
         is_fallback: revision == stable,
         disputes_failure: false,
         exit_fails: revision == target,
+        restarts: None,
         is_unchanged: false,
         check: crate::CheckResult::Passed,
         template: Some(TemplateId::of("template")),
@@ -174,6 +175,7 @@ fn summary_names_blocking_pods() {
         id: PodId::of(id),
         serving: id != "c",
         terminating: false,
+        restarts: None,
     });
     let waiting = |group: &Group| {
         let summary = Summary::new(&RolloutState::new(Some(group.clone())), &peers, None, None);
@@ -191,4 +193,18 @@ fn summary_names_blocking_pods() {
     );
     (group.stage, group.canary) = (Stage::Proven, None);
     assert_eq!(waiting(&group), "waiting for web-c to become available");
+}
+
+#[test]
+fn rows_that_differ_only_in_restarts_are_stored_once() {
+    let mut group = group();
+    let row = group.rows[&PodId::of("a")];
+    let counts = [("a", Some(0)), ("b", Some(7)), ("c", Some(2)), ("d", None)];
+    group.rows = counts
+        .map(|(id, restarts)| (PodId::of(id), Row { restarts, ..row }))
+        .into();
+    let state = RolloutState::new(Some(group));
+    let text = state.to_json();
+    assert_eq!(text.matches("\"row\"").count(), 2, "{text}");
+    assert_eq!(RolloutState::parse(Some(&text)), Ok(state));
 }

@@ -43,6 +43,7 @@ fn row(line: usize) -> Row {
         is_fallback: line == 2,
         disputes_failure: false,
         exit_fails: line == 3,
+        restarts: None,
         template: Some(TemplateId::of("template")),
         template_hash: Some(TemplateHash::of("label")),
         settings: RolloutSettings {

@@ -32,6 +32,7 @@ fn has_ended(kind: WorkloadKind, updated_replicas: usize, pods: &[Pod]) -> bool 
             id,
             serving: matches!(pod, Pod::New | Pod::Old | Pod::Mistaken),
             terminating: *pod == Pod::OldTerminating,
+            restarts: None,
         });
         let (template, hash) = match pod {
             Pod::New | Pod::NewUnavailable => ("new", "new"),

@@ -165,11 +165,6 @@ impl Revisions {
             .map_or(ReplayPhase::Idle, |it| it.replay)
     }
 
-    /// See [`Grant::has_stale_row`].
-    pub(crate) fn has_stale_row(&self) -> bool {
-        self.grant.as_ref().is_some_and(|it| it.has_stale_row)
-    }
-
     /// See [`Grant::forbids_peers`].
     pub(crate) fn forbids_peers(&self) -> bool {
         self.grant.as_ref().is_some_and(|it| it.forbids_peers)

@@ -375,11 +375,6 @@ impl Configuration {
         &self.last_start
     }
 
-    /// Returns whether the rollout state still has the revision of the previous container.
-    pub(crate) fn has_stale_row(&self) -> bool {
-        self.revisions.has_stale_row()
-    }
-
     /// Returns whether the program uses older revisions, because it cannot start with the stable revision.
     pub(crate) fn replay(&self) -> ReplayPhase {
         self.revisions.replay()

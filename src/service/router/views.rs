@@ -43,11 +43,6 @@ impl Service {
         self.configuration.replay() != ReplayPhase::Idle
     }
 
-    /// Returns whether the Pod must not be ready until the rollout state shows its revision.
-    pub fn has_stale_row(&self) -> bool {
-        self.configuration.has_stale_row()
-    }
-
     pub(super) fn is_loading(&self) -> bool {
         self.observer.is_loading() || self.recorder.awaits_record()
     }
@@ -121,7 +116,6 @@ impl Service {
             waiting_for_binds: configuration.gate() == StartGate::WaitsForBinds,
             missing_members: configuration.missing_members().cloned(),
             is_replaying: self.is_replaying(),
-            has_stale_row: self.has_stale_row(),
             restart_wait: self.restart_gate.wait(),
             checking: configuration.is_checking(),
             ignored_check: configuration.ignored_check(),

@@ -62,6 +62,11 @@ impl Store {
         conditions.any(|it| it.type_ == "Ready" && it.status == "True")
     }
 
+    /// Returns the [restarts](crate::pod::restarts) of this Pod.
+    pub fn pod_restarts(&self) -> u32 {
+        self.source().map_or(0, |pod| crate::pod::restarts(pod))
+    }
+
     /// Returns the members of a new cluster state, and whether they omit the peers. The members of `before` stay until
     /// the slices have synced.
     pub(super) fn build_members(

@@ -28,6 +28,8 @@ const MAX_EDIT_SECONDS: f64 = 90.0;
 const MAX_WRITES: f64 = 3.0;
 /// The traffic of one member in a good edit, as a multiple of that in the smallest group.
 const MAX_TRAFFIC_GROWTH: f64 = 1.5;
+/// The traffic of one member in a release, as a multiple of that in a good edit.
+const MAX_RELEASE_TRAFFIC: f64 = 1.3;
 /// The number of Pods that may read EndpointSlices in a release. Only the planner reads them, but each of the ten steps
 /// of the release can replace it.
 const MAX_PLANNERS: f64 = 10.0;
@@ -136,6 +138,7 @@ impl Trial {
         let traffic = |cost: &Cost| each(cost.total_traffic());
         let (good, bad, release) = (&self.good_edit, &self.bad_edit, &self.release);
         let growth = traffic(good) / (smallest.good_edit.total_traffic() / float(smallest.members));
+        let release_share = traffic(release) / traffic(good);
         let requests = |cost: &Cost| each(float(cost.requests.total()));
         let writes = |cost: &Cost| each(float(cost.requests.writes()));
         let events = |cost: &Cost| float(cost.requests.events());
@@ -165,6 +168,8 @@ impl Trial {
             Row::new("release: until `--wait` succeeds", "s", release.seconds),
             Row::new("… writes per member", "", writes(release)),
             Row::new("… traffic per member", "kB", traffic(release)),
+            Row::new("… compared with a good edit", "times", release_share)
+                .at_most(MAX_RELEASE_TRAFFIC),
             Row::new(
                 "… traffic of the median Pod",
                 "kB",

@@ -5,7 +5,7 @@ use kubesup_rollout::{Role, Verdict, Wait};
 use kubesup_service::Input;
 
 use crate::world::Edit::{New, Old};
-use crate::world::{Change, Reload, SETUP, SecretSource, Setup, World, objects};
+use crate::world::{Change, Reload, SETUP, SecretSource, Setup, World, objects, pod_name};
 
 #[test]
 #[ignore = "needs seconds of CPU time: run make test-exhaustive"]
@@ -136,4 +136,33 @@ fn gate_waits_during_failover() {
     world.within(60, |it| it.gate() != Progressing);
     assert_eq!(world.gate(), Complete);
     assert!(world.leader().is_some());
+}
+
+#[test]
+fn gate_does_not_count_report_of_previous_container() {
+    let large = Setup {
+        replicas: 8,
+        size_limit: Some(6),
+        ..SETUP
+    };
+    for setup in [SETUP, large] {
+        let mut world = World::new(setup);
+        world.change(Change::Edit(New));
+        world.within(120, |it| it.summary().waiting == Some(Wait::Completion));
+        // The next container starts from its cache, which has the stable revision, and cannot report that.
+        let pod = usize::from(world.planner() == Some(0));
+        world.change(Change::Disconnect(pod));
+        world.change(Change::Crash(pod));
+        world.within(60, |it| it.pods[pod].is_available());
+        world.run(400);
+        assert_eq!(world.pods[pod].loaded(), Some(Old));
+        let name = vec![pod_name(pod)];
+        let waiting = world.summary().waiting;
+        assert!(
+            matches!(&waiting, Some(Wait::Newcomers(it) | Wait::Reports(it)) if *it == name),
+            "{waiting:?}"
+        );
+        world.change(Change::Reconnect(pod));
+        world.within(120, |it| it.gate() != Progressing);
+    }
 }

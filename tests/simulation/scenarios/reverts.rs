@@ -2,12 +2,9 @@
 
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 
-use std::time::Duration;
-
 use super::assert_no_errors;
-use crate::secs;
 use crate::world::Edit::{New, Old, Unhealthy};
-use crate::world::{CHART, Change, Channel, Image, Reload, SETUP, Setup, World};
+use crate::world::{CHART, Change, Image, Reload, SETUP, Setup, World};
 
 /// Returns a group in which `New` has replaced `Old` as the stable revision.
 fn edited(setup: Setup) -> World {
@@ -103,28 +100,4 @@ fn harmful_revert_is_rolled_back() {
     world.assert_settles(Failed, New);
     assert_eq!(world.log.selectors(Old).len(), 1);
     assert_eq!(world.group().previous, None);
-}
-
-#[test]
-fn restarted_container_is_not_ready_while_its_row_shows_another_revision() {
-    let mut world = edited(Setup {
-        reload: Reload::Restart,
-        latency: Duration::from_millis(300),
-        ..SETUP
-    });
-    world.change(Change::Crash(0));
-    world.run(4);
-    world.change(Change::Edit(Old));
-    world.within(5, |it| it.pods[0].container.is_some());
-    world.advance(Duration::from_millis(1_100), |_| false);
-    // The new container starts with the edit, and its first write is slow.
-    world.change(Change::Stall(0, Channel::Call));
-    world.within(5, |it| it.pods[0].loaded() == Some(Old));
-    let id = |world: &World| world.group().rows.keys().next().copied().unwrap();
-    let is_stale = |it: &World| it.group().rows[&id(it)].revision == New.config_maps(0).id();
-    assert!(is_stale(&world));
-    world.advance(secs(5), |it| it.pods[0].is_available());
-    assert!(is_stale(&world) && !world.pods[0].is_available());
-    world.change(Change::Edit(New));
-    world.assert_settles(Complete, New);
 }

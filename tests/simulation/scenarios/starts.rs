@@ -2,6 +2,7 @@
 
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use kubesup_rollout::Verdict;
+use kubesup_rollout::history::predecessors;
 
 use crate::secs;
 use crate::world::Edit::{
@@ -288,4 +289,86 @@ fn running_container_replays_no_forged_revision() {
     world.change(Change::Exit(0));
     world.run(20);
     assert_eq!(world.log.selectors(Forged), [0; 0]);
+}
+
+#[test]
+fn running_pods_restore_history_after_reset() {
+    for setup in [SINGLE, LARGE] {
+        let mut world = reloaded(setup, &[New, ReloadOnly]);
+        // The second reset finds a Pod that has loaded the older revisions only in its replay.
+        for pod in [0, setup.replicas] {
+            world.change(Change::Reset);
+            world.run(40);
+            recovers_from(&mut world, Change::Delete(pod), 30);
+            assert_reported(&mut world, ReloadOnly);
+        }
+    }
+}
+
+#[test]
+fn first_pod_stores_revision_that_it_started_with() {
+    let mut world = World::cold(SINGLE);
+    world.change(Change::Edit(Unready));
+    world.within(5, |it| {
+        it.pods.iter().any(|it| it.loaded() == Some(Unready))
+    });
+    world.change(Change::Edit(ReloadOnly));
+    world.run(100);
+    recovers_from(&mut world, Change::Delete(0), 60);
+    assert_reported(&mut world, ReloadOnly);
+}
+
+#[test]
+fn fix_clears_failure_that_is_reported_during_its_canary() {
+    let window = SETUP.window;
+    for setup in [SETUP, Setup { window, ..LARGE }] {
+        let mut world = reloaded(setup, &[ReloadOnly]);
+        world.change(Change::Edit(New));
+        world.within(30, |it| !it.log.selectors(New).is_empty());
+        let other = usize::from(world.log.selectors(New) == [0]);
+        world.change(Change::Exit(other));
+        world.within(20, |it| it.group().starts.failure.is_some());
+        assert!(world.group().failure().is_none() && world.group().canary.is_some());
+        world.assert_settles(Complete, New);
+    }
+}
+
+#[test]
+fn container_tries_fix_that_became_stable_during_its_backoff() {
+    let setup = Setup {
+        exits_with_program: true,
+        ..CHART
+    };
+    let mut world = reloaded(setup, &[ReloadOnly]);
+    world.change(Change::Crash(0));
+    world.within(30, |it| it.pods[0].crashes == 2);
+    world.pods[0].starts_at = Some(world.now + secs(300));
+    world.change(Change::Edit(New));
+    world.within(290, |it| Edit::of(it.group().stable) == New);
+    world.assert_settles(Complete, New);
+    assert_eq!(world.log.starts.last(), Some(&(0, New)));
+}
+
+#[test]
+fn pod_that_missed_revision_restores_no_history() {
+    let mut world = World::new(Setup {
+        replicas: 2,
+        reload: Reload::Blind,
+        timeout: secs(60),
+        ..SETUP
+    });
+    world.change(Change::Disconnect(1));
+    for edit in [New, Typo] {
+        world.change(Change::Edit(edit));
+        world.within(200, |it| Edit::of(it.group().stable) == edit);
+    }
+    world.change(Change::Reconnect(1));
+    world.within(60, |it| it.pods[1].files() == Some(Typo));
+    world.change(Change::Disconnect(0));
+    world.change(Change::Reset);
+    world.within(30, |it| it.state.group.is_some());
+    // `New` may have revoked access that `Old` allows.
+    let stable = world.group().stable;
+    assert_eq!(Edit::of(stable), Typo);
+    assert_eq!(predecessors(&world.stored_copies, stable, None), []);
 }

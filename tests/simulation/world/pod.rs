@@ -89,6 +89,7 @@ pub fn peer(index: usize, serving: bool, terminating: bool) -> Peer {
         id: PodId::of(&pod_uid(SETUP, index)),
         serving,
         terminating,
+        restarts: None,
     }
 }
 
@@ -225,14 +226,14 @@ impl World {
         }
         match self.setup.probe_target {
             ProbeTarget::Kubesup => {
-                let is_held = (pod.container.as_ref())
-                    .is_some_and(|it| it.service.is_replaying() || it.service.has_stale_row());
+                let is_replaying =
+                    (pod.container.as_ref()).is_some_and(|it| it.service.is_replaying());
                 // An HTTP check is a setting, which tolerates failures below its threshold.
                 let is_tolerated = || {
                     self.setup.has_http_check()
                         && self.service(index).snapshot().status.health.is_passing()
                 };
-                !is_held
+                !is_replaying
                     && (pod.program()).is_some_and(|it| {
                         (it.has_passed_last_check || is_tolerated()) && !it.is_leaving
                     })

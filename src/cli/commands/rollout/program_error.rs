@@ -30,17 +30,8 @@ fn explanation(result: &ChangeResult, known: &str) -> Vec<String> {
         Some(reason) if reason == known => Vec::new(),
         Some(reason) => vec![reason.clone()],
         None => {
-            // The time until the next attempt is no part of the cause.
-            let causes = result
-                .errors
-                .iter()
-                .filter_map(|it| it.split(", retrying in ").next());
-            let mut causes: Vec<_> = causes
-                .filter(|it| *it != known)
-                .map(str::to_owned)
-                .collect();
-            causes.dedup();
-            causes
+            let causes = result.errors.iter().filter(|it| *it != known);
+            causes.cloned().collect()
         }
     }
 }
@@ -283,11 +274,8 @@ mod tests {
             error("roll_back", "rollback_reason", json!("known")),
             [""; 0]
         );
-        assert_eq!(
-            error("reconfigure", "errors", json!(["known, retrying in 1s"])),
-            [""; 0]
-        );
-        let attempts = json!(["known: text, retrying in 1s", "known: text, retrying in 2s"]);
-        assert_eq!(error("reconfigure", "errors", attempts), ["known: text"]);
+        assert_eq!(error("reconfigure", "errors", json!(["known"])), [""; 0]);
+        let errors = json!(["known: text"]);
+        assert_eq!(error("reconfigure", "errors", errors), ["known: text"]);
     }
 }

@@ -174,15 +174,33 @@ impl<'a> SelectedGroup<'a> {
         };
         let secrets_id = secrets.as_ref().map(|it| it.id);
         survey.workload = workload.cloned();
-        let mut summary = if state.is_large() {
-            Summary::of_large_group(&state, &survey, secrets_id)
-        } else {
-            Summary::new(&state, peers, workload, secrets_id)
+        let summarize = |survey: &Survey| {
+            if state.is_large() {
+                Summary::of_large_group(&state, survey, secrets_id)
+            } else {
+                Summary::new(&state, &survey.peers, workload, secrets_id)
+            }
         };
+        let mut summary = summarize(&survey);
+        // Pods are large objects, so they are read only to confirm a success.
+        if matches!(
+            summary.verdict(latest.id()),
+            Verdict::Complete | Verdict::Unconfirmed(_)
+        ) {
+            let labels = owner.object().map_or("", |it| &it.selector);
+            match self.rollout.add_restarts(&mut survey.peers, labels).await {
+                Ok(()) => summary = summarize(&survey),
+                Err(error) if error.kind == ErrorKind::Rejected => {
+                    summary.problems.push(Problem::UnreadablePods(error));
+                }
+                Err(error) => return Err(error),
+            }
+        }
         summary.problems.extend(unreadable);
         summary.problems.extend_from_slice(&self.problems);
         let canary = group.and_then(|group| group.canary);
-        let canary = canary.and_then(|canary| peers.iter().find(|peer| peer.id == canary.pod));
+        let canary =
+            canary.and_then(|canary| survey.peers.iter().find(|peer| peer.id == canary.pod));
         Ok(Report {
             summary,
             latest,

@@ -142,6 +142,7 @@ impl Fleet {
                 id: PodId::long(&uid),
                 serving: true,
                 terminating: false,
+                restarts: None,
             },
             report: Report::new(
                 era(),

@@ -1,8 +1,25 @@
-//! Counts and times the starts of the program in this container.
+//! Counts and times the starts of the program in this Pod.
 
 use std::time::Duration;
 
-use crate::Local;
+use crate::{ConfigMapRevisionId, Handover, Local};
+
+/// The start during which the previous container has exited.
+#[derive(Debug, Clone, Copy)]
+pub struct InheritedStart {
+    /// The revision that the previous member had chosen. The exit says nothing about any other choice.
+    pub attempted: ConfigMapRevisionId,
+    /// The revision with which the program could not start. In a replay, it is an older one.
+    pub failed: ConfigMapRevisionId,
+}
+
+impl InheritedStart {
+    pub fn of(handover: Handover) -> Option<InheritedStart> {
+        let failed = handover.unproven_start?;
+        let attempted = handover.replayed.unwrap_or(failed);
+        Some(InheritedStart { attempted, failed })
+    }
+}
 
 /// What the service's reports have shown about the program's starts.
 #[derive(Debug, Default)]
@@ -26,10 +43,6 @@ impl OwnStarts {
         } else if is_done && !was_done {
             self.duration = Some(now.saturating_sub(self.began));
         }
-    }
-
-    pub fn began(&self) -> Duration {
-        self.began
     }
 
     /// Returns whether another program has run before the last one.

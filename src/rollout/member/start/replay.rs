@@ -256,7 +256,6 @@ impl Replay {
     ) -> Option<Finding> {
         let revisions = [vec![facts.attempt.config_maps.clone()], older].concat();
         let index_of = |id| revisions.iter().position(|it| it.id() == id);
-        // The previous container can have failed with an edit that has never been stable.
         let index = index_of(failed)?.max(self.tried.and_then(index_of).unwrap_or(0));
         let path = Path {
             revisions,

@@ -9,7 +9,7 @@ use crate::member::state::{ContainerHistory, Readiness};
 use crate::member::timer::is_due;
 use crate::{
     AttemptProgress, AttemptSpec, Cause, ConfigMapRevisionId, Event, Failure, Group, Load, Local,
-    MemberHealth, ReplayPhase, Request, StartResult,
+    MemberHealth, ReplayPhase, Request, Stage, StartResult,
 };
 
 impl Member {
@@ -104,13 +104,12 @@ impl Member {
             let reason = "the program did not pass its health check after a restart";
             return Some((revision, self.own_failure(Cause::Health, reason)));
         }
-        let failed = self.inherited_start?;
+        let failed = (self.inherited_start.filter(|it| it.attempted == revision))?.failed;
         let reason = match &local.exit_cause {
             Some(cause) => format!("the container exited during the start; {cause}"),
             None => "the container exited during the start".to_owned(),
         };
-        let is_edit = failed != revision && self.latest() == Some(failed);
-        (!is_edit).then(|| (failed, self.own_failure(Cause::Exit, &reason)))
+        Some((failed, self.own_failure(Cause::Exit, &reason)))
     }
 
     /// Returns when the canary stops waiting for the health of a program that it has restarted to test an edit.
@@ -129,6 +128,20 @@ impl Member {
         }
         self.own_starts
             .overdue_at(self.config.settings.stability_window)
+    }
+
+    /// Returns whether the canary must restart with this edit, because only a start shows that it is a fix.
+    pub(in crate::member) fn needs_start_test(&self, edit: ConfigMapRevisionId) -> bool {
+        self.group().is_some_and(|it| {
+            it.stage == Stage::Canary && it.target == edit && it.starts.needs_test(edit)
+        })
+    }
+
+    /// Returns whether the group has learned of a failed start after this canary began to reload its edit.
+    pub(in crate::member) fn lacks_start_test(&self) -> bool {
+        self.is_witness()
+            && self.group().is_some_and(|it| self.is_canary(it))
+            && self.attempted().is_some_and(|it| self.needs_start_test(it))
     }
 
     fn is_start_test(&self, revision: ConfigMapRevisionId) -> bool {

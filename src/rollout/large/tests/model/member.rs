@@ -240,6 +240,7 @@ impl SimMember {
             is_fallback: revision == *OLD,
             disputes_failure: false,
             exit_fails: revision == *EDIT,
+            restarts: None,
             template: None,
             template_hash: None,
             settings: self.settings,

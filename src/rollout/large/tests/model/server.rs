@@ -139,6 +139,7 @@ impl Snapshot {
             id: *id,
             serving: true,
             terminating: false,
+            restarts: None,
         };
         Survey {
             shards: self.shards.iter().filter_map(Shared::parse).collect(),
