@@ -243,8 +243,13 @@ async fn send(
             let (version, copy) = rollout.read_stored_copy(revision).await?;
             Response::StoredCopy(version, copy)
         }
-        Request::Predecessors { revision, started } => {
-            let older = rollout.read_predecessors(revision, started).await?;
+        Request::Predecessors {
+            revision,
+            is_edit,
+            started,
+        } => {
+            let stable = (!is_edit).then_some(revision);
+            let older = rollout.read_predecessors(stable, started).await?;
             Response::Predecessors(revision, older)
         }
         Request::State => {

@@ -116,7 +116,7 @@ fn end_trial(group: &mut Group, seen: &Observation<'_>) {
     let skips_trial = group.stage == Stage::Canary
         && seen.due_edit == Some(group.target)
         && group.is_revert()
-        && !group.starts.needs_test(group.target)
+        && !group.starts.is_doubtful(group.target)
         && !seen.is_undone(group);
     let has_passed = seen.passed_trial == Some(group.target) && !seen.lacks_reports;
     if skips_trial || has_passed {

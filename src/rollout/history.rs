@@ -108,16 +108,16 @@ pub fn copy(data: &StoredData, revision: ConfigMapRevisionId) -> Option<ConfigMa
 }
 
 /// Returns the revisions that the running programs have loaded before `revision`, from the newest back to the `started`
-/// revision. For a revision that has never been stable, they begin with the stable revision.
+/// revision. Pass `None` for an edit, which follows the stable revision even if it has been stable before.
 ///
 /// The result ends before a missing or damaged copy, because that revision may have revoked access.
 pub fn predecessors(
     data: &StoredData,
-    revision: ConfigMapRevisionId,
+    revision: Option<ConfigMapRevisionId>,
     started: Option<ConfigMapRevisionId>,
 ) -> Vec<ConfigMapRevision> {
     let entries = entries(data);
-    let position = entries.iter().position(|it| it.revision == revision);
+    let position = entries.iter().position(|it| Some(it.revision) == revision);
     let older = entries.iter().skip(position.map_or(0, |it| it + 1));
     let (mut found, mut size) = (Vec::new(), 0);
     for entry in older.take(MAX_REVISIONS + 1) {

@@ -113,6 +113,8 @@ pub struct Member {
     inherited_start: Option<InheritedStart>,
     replay: Replay,
     own_starts: OwnStarts,
+    /// The group's last [failure](crate::Starts::failure) of a start, which must outlast a reset of the state.
+    start_failure: Option<(ConfigMapRevisionId, Failure)>,
     /// The result of a start, until the state shows it.
     unreported_start: Option<(ConfigMapRevisionId, StartResult)>,
     /// The revision that the previous container was trying or had failed, until [`Member::fail`] has handled it.
@@ -183,6 +185,7 @@ impl Member {
             inherited_start: InheritedStart::of(handover),
             replay: Replay::default(),
             own_starts: OwnStarts::default(),
+            start_failure: None,
             unreported_start: None,
             interrupted,
             failed: None,
@@ -227,6 +230,9 @@ impl Member {
             events.push(Event::SlotTimeout);
         }
         self.forget_reported_start();
+        if let Some(group) = self.group() {
+            self.start_failure = group.starts.failure.clone();
+        }
         let mut outputs: Vec<_> = events.into_iter().map(Output::Event).collect();
         outputs.extend(self.schedule(now).map(Output::Request));
         outputs
@@ -378,7 +384,7 @@ impl Member {
                 self.left_behind_at(),
                 self.renewal_due_at(),
                 self.replay.deadline(),
-                self.start_test_ends_at(),
+                self.doubtful_start_ends_at(),
                 self.return_restarts_at(),
             ]);
             deadlines.extend(self.disruption.deadlines(&self.facts()).map(Some));

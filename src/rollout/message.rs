@@ -396,6 +396,8 @@ pub enum Request {
     Predecessors {
         /// The revision with which the program cannot start.
         revision: ConfigMapRevisionId,
+        /// Whether it is an edit that is not stable yet.
+        is_edit: bool,
         /// The oldest revision to read.
         started: Option<ConfigMapRevisionId>,
     },
@@ -455,9 +457,9 @@ pub enum Event {
     /// A planned restart or a Secret proceeds, because it has waited too long for a slot.
     #[display("proceeding without a slot, because rollout-timeout has expired")]
     SlotTimeout,
-    /// The program has started with an older revision, because it could not use the latest revision.
+    /// A new program works with an older revision, because it could not use the latest revision.
     #[display(
-        "started with the older revision {used}, because revision {latest} did not work; fix or revert the ConfigMap"
+        "using the older revision {used}, because revision {latest} did not work; fix or revert the ConfigMap"
     )]
     Fallback {
         /// The revision that has failed, or with which the program could not start.

@@ -3,9 +3,11 @@
 //! A revision becomes stable if the running programs work with it. A reload can ignore a setting that prevents a start,
 //! so only a start shows that new Pods work too.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
-use crate::{ConfigMapRevisionId, Failure};
+use crate::{Cause, ConfigMapRevisionId, Failure};
 
 /// The result of a member's start with a revision.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -33,6 +35,9 @@ pub struct Starts {
     pub is_last_discarded: bool,
     /// A stable revision whose start has failed, unless a program has started with it or with a later one since.
     pub failure: Option<(ConfigMapRevisionId, Failure)>,
+    /// How long the program needed to start with an older revision, after the last failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fallback_time: Option<Duration>,
     /// The last revision in `failure`, until a program starts with it. It can return as an edit.
     suspect: Option<ConfigMapRevisionId>,
     /// The result for a target, which counts when that target becomes stable.
@@ -44,6 +49,15 @@ impl Starts {
     pub fn new(revision: ConfigMapRevisionId) -> Starts {
         Starts {
             last: Some(revision),
+            ..Starts::default()
+        }
+    }
+
+    /// Returns the knowledge of a new group, whose first member has only reloaded the stable revision.
+    pub(crate) fn after_reset(failure: Option<(ConfigMapRevisionId, Failure)>) -> Starts {
+        Starts {
+            suspect: failure.as_ref().map(|(revision, _)| *revision),
+            failure,
             ..Starts::default()
         }
     }
@@ -91,6 +105,12 @@ impl Starts {
         if counts {
             self.edit = Some((revision, result.clone()));
         }
+    }
+
+    /// Returns how long a successful start takes, if a program has run with this revision and never become healthy.
+    pub(crate) fn time_if_hanging(&self, revision: ConfigMapRevisionId) -> Option<Duration> {
+        let (failed, failure) = self.failure.as_ref()?;
+        (self.fallback_time).filter(|_| *failed == revision && failure.cause == Cause::Health)
     }
 
     fn has_result_for(&self, edit: ConfigMapRevisionId) -> bool {

@@ -537,6 +537,11 @@ impl Summary {
         })
     }
 
+    /// Returns whether the canary restarts its program, to test whether a new Pod can start with the target.
+    pub fn is_testing_start(&self) -> bool {
+        (self.group.iter()).any(|it| it.stage == Stage::Canary && it.starts.is_doubtful(it.target))
+    }
+
     /// Decides the result for `latest`, which is the current content of the ConfigMaps. No other function does.
     pub fn verdict(&self, latest: ConfigMapRevisionId) -> Verdict {
         // The update replaces the Pods, and a failed edit is tried again with the new Pod template.

@@ -59,7 +59,9 @@ fn new_pod_reloads_each_later_edit_before_it_is_ready() {
     );
     assert_eq!(group.running(), ["bound-3"; 2]);
     group.edit("fixed");
-    assert_outcome(&group.wait("3m"), 0, "successfully rolled out");
+    let outcome = group.wait("3m");
+    assert_outcome(&outcome, 0, "successfully rolled out");
+    assert_outcome(&outcome, 0, "the canary restarts its program, to test");
     assert_eq!(group.annotated_phase(), "Complete");
 }
 

@@ -37,7 +37,7 @@ impl GroupRollout {
     /// Reads the [predecessors](history::predecessors) of a revision.
     pub async fn read_predecessors(
         &self,
-        revision: ConfigMapRevisionId,
+        revision: Option<ConfigMapRevisionId>,
         started: Option<ConfigMapRevisionId>,
     ) -> Result<Vec<ConfigMapRevision>, RolloutError> {
         let (_, data) = self.read_data().await?;

@@ -60,7 +60,7 @@ fn limits_depend_on_started_revision() {
         let expected: Vec<_> = all.iter().rev().skip(1).take(kept).cloned().collect();
         let case = (count, size, has_started);
         assert_eq!(
-            predecessors(&data, all[count - 1].id(), None),
+            predecessors(&data, Some(all[count - 1].id()), None),
             expected,
             "{case:?}"
         );
@@ -85,7 +85,7 @@ fn older_revisions_are_compressed() {
         |number| crate::tests::config_maps("web", &format!("{number} = 1\n").repeat(100_000));
     let all: Vec<_> = (0..5).map(text).collect();
     let data = store(&all, |_| 0);
-    assert_eq!(predecessors(&data, all[4].id(), None).len(), 4);
+    assert_eq!(predecessors(&data, Some(all[4].id()), None).len(), 4);
 }
 
 #[test]
@@ -96,19 +96,18 @@ fn predecessors_end_at_started_revision_or_gap() {
         all.iter().map(ConfigMapRevision::id).collect::<Vec<_>>(),
     );
     assert_eq!(
-        predecessors(&data, ids[3], Some(ids[1])),
+        predecessors(&data, Some(ids[3]), Some(ids[1])),
         [all[2].clone(), all[1].clone()]
     );
-    assert_eq!(predecessors(&data, ids[1], None), all[..1]);
-    let edit = revision(9, 100).id();
+    assert_eq!(predecessors(&data, Some(ids[1]), None), all[..1]);
     assert_eq!(
-        predecessors(&data, edit, Some(ids[2])),
+        predecessors(&data, None, Some(ids[2])),
         [all[3].clone(), all[2].clone()]
     );
     data.get_mut(&older_key(ids[1])).unwrap()[20] ^= 1;
-    assert_eq!(predecessors(&data, ids[3], Some(ids[0])), all[2..3]);
+    assert_eq!(predecessors(&data, Some(ids[3]), Some(ids[0])), all[2..3]);
     data.insert(INDEX_KEY.into(), b"[".to_vec());
-    assert_eq!(predecessors(&data, ids[3], Some(ids[0])), []);
+    assert_eq!(predecessors(&data, Some(ids[3]), Some(ids[0])), []);
 }
 
 #[test]
@@ -119,10 +118,13 @@ fn revision_without_copy_is_never_skipped() {
         revision(2, 100),
     ];
     assert_eq!(
-        predecessors(&store(&all[..2], |_| 0), all[1].id(), None),
+        predecessors(&store(&all[..2], |_| 0), Some(all[1].id()), None),
         all[..1]
     );
-    assert_eq!(predecessors(&store(&all, |_| 0), all[2].id(), None), []);
+    assert_eq!(
+        predecessors(&store(&all, |_| 0), Some(all[2].id()), None),
+        []
+    );
 }
 
 #[test]
@@ -138,7 +140,7 @@ fn copy_from_earlier_release_becomes_first_entry() {
         superseded: Vec::new(),
     };
     let data = add(&data, &addition, Origin::default(), None);
-    assert_eq!(predecessors(&data, all[3].id(), None), all[2..3]);
+    assert_eq!(predecessors(&data, Some(all[3].id()), None), all[2..3]);
     assert_eq!(data.len(), 3);
 }
 
@@ -160,7 +162,7 @@ fn superseded_edits_lie_between_stable_revisions() {
         superseded: all[1..3].to_vec(),
     };
     let data = add(&store(&all[..1], |_| 0), &addition, Origin::default(), None);
-    let older = predecessors(&data, all[3].id(), Some(all[0].id()));
+    let older = predecessors(&data, Some(all[3].id()), Some(all[0].id()));
     assert_eq!(older, [2, 1, 0].map(|it| all[it].clone()));
     let flags: Vec<_> = entries(&data).iter().map(|it| it.is_superseded).collect();
     assert_eq!(flags, [false, true, true, false]);

@@ -89,7 +89,7 @@ impl Member {
             starts: if self.reported.started_with == Some(stable) {
                 Starts::new(stable)
             } else {
-                Starts::default()
+                Starts::after_reset(self.start_failure.clone())
             },
             target: stable,
             stage: Stage::Proven,

@@ -639,7 +639,9 @@ impl Fixture {
                 return Err(RolloutError::new(ErrorKind::Rejected, "forbidden"));
             }
             // The revisions have become stable in alphabetical order.
-            Request::Predecessors { revision, started } => {
+            Request::Predecessors {
+                revision, started, ..
+            } => {
                 let older = [Revision::C, Revision::B, Revision::A].into_iter();
                 let older = older.filter(|it| {
                     *it < Revision::of(revision)

@@ -370,5 +370,58 @@ fn pod_that_missed_revision_restores_no_history() {
     // `New` may have revoked access that `Old` allows.
     let stable = world.group().stable;
     assert_eq!(Edit::of(stable), Typo);
-    assert_eq!(predecessors(&world.stored_copies, stable, None), []);
+    assert_eq!(predecessors(&world.stored_copies, Some(stable), None), []);
+}
+
+#[test]
+fn canary_replays_nothing_that_group_has_left() {
+    for base in [SETUP, LARGE] {
+        let reload = Reload::Blind;
+        let mut world = reloaded(Setup { reload, ..base }, &[ReloadOnly, Typo]);
+        recovers_from(&mut world, Change::Delete(0), 30);
+        assert_reported(&mut world, Typo);
+        world.change(Change::Edit(Old));
+        world.assert_settles(Complete, Old);
+
+        let before = world.log.selectors(ReloadOnly).len();
+        world.change(Change::Edit(Typo));
+        world.within(200, |it| Edit::of(it.group().stable) == Typo);
+        assert_eq!(world.log.selectors(ReloadOnly).len(), before);
+        assert!(world.all_run(Old));
+    }
+}
+
+#[test]
+fn revert_that_cannot_start_gets_whole_window() {
+    let mut world = reloaded(SETUP, &[New, ReloadOnly]);
+    recovers_from(&mut world, Change::Delete(0), 30);
+    assert_reported(&mut world, ReloadOnly);
+    world.change(Change::Edit(Old));
+    world.assert_settles(Complete, Old);
+    world.change(Change::Edit(ReloadOnly));
+    world.run(SETUP.window.as_secs() + 5);
+    let loaded = (world.working()).filter(|it| it.loaded() == Some(ReloadOnly));
+    assert_eq!(loaded.count(), 1);
+}
+
+#[test]
+fn reset_keeps_known_failure() {
+    for setup in [SETUP, LARGE] {
+        let mut world = reloaded(setup, &[ReloadOnly]);
+        recovers_from(&mut world, Change::Delete(0), 30);
+        assert_reported(&mut world, ReloadOnly);
+        world.change(Change::Reset);
+        assert_reported(&mut world, ReloadOnly);
+    }
+}
+
+#[test]
+fn new_pod_does_not_wait_long_for_start_that_is_known_to_hang() {
+    let window = secs(10);
+    for setup in [Setup { window, ..SINGLE }, LARGE] {
+        let mut world = reloaded(setup, &[WrongPort]);
+        recovers_from(&mut world, Change::Delete(0), 330);
+        assert_reported(&mut world, WrongPort);
+        recovers_from(&mut world, Change::Delete(setup.replicas), 40);
+    }
 }

@@ -344,8 +344,16 @@ impl World {
                 Response::ConfigMaps(Some(self.edits[name].config_maps(name).id()))
             }
             (Request::Pods, _) => Response::Pods(self.peers().iter().map(|it| it.id).collect()),
-            (Request::Predecessors { revision, started }, _) => {
-                let older = history::predecessors(&self.stored_copies, revision, started);
+            (
+                Request::Predecessors {
+                    revision,
+                    is_edit,
+                    started,
+                },
+                _,
+            ) => {
+                let stable = (!is_edit).then_some(revision);
+                let older = history::predecessors(&self.stored_copies, stable, started);
                 Response::Predecessors(revision, older)
             }
             (Request::StoredCopy(revision), _) => {

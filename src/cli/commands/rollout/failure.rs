@@ -27,6 +27,14 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                 failure.pod
             );
             let mut lines = cause_lines(&outcome, &failure.reason, error, &failure.pod);
+            if report
+                .summary
+                .members
+                .iter()
+                .all(|it| it.name != failure.pod)
+            {
+                lines.retain(|it| *it != log_advice(&failure.pod));
+            }
             if revision != report.latest.id() {
                 lines.push(format!(
                     "No program has started with revision {} yet.",
@@ -56,7 +64,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                 "The program on {pod} is running, but its files fail the check."
             ));
             if error.is_empty() {
-                lines.push(format!("For details, run kubectl logs {pod}."));
+                lines.push(log_advice(&pod));
             }
             lines.push(
                 "kubesup does not roll them back, and rejects each edit that fails the check too."
@@ -374,9 +382,13 @@ fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<
     lines.push(format!("Cause: {}.", reason.trim_end_matches('.')));
     // The name can come from the rollout state.
     if error.is_empty() && is_name(pod) {
-        lines.push(format!("For details, run kubectl logs {pod}."));
+        lines.push(log_advice(pod));
     }
     lines
+}
+
+fn log_advice(pod: &str) -> String {
+    format!("For details, run kubectl logs {pod}.")
 }
 
 /// Names the ConfigMaps that differ from the stable revision, or all candidates if that revision is unknown.

@@ -143,7 +143,7 @@ impl Report {
     /// Returns the lines of `--wait`: the warnings, the progress, and the details of a step that has taken `elapsed`.
     pub(super) fn lines(&self, elapsed: Duration) -> Vec<String> {
         let mut lines = self.warning_lines();
-        lines.extend(self.skipped_canary());
+        lines.extend(self.unusual_canary());
         if let Some(pod) = &self.details.unready
             && elapsed >= pod.diagnosis.condition.normal_duration()
         {
@@ -159,11 +159,15 @@ impl Report {
         lines
     }
 
-    /// Returns why the members are applying the latest revision without a canary.
-    fn skipped_canary(&self) -> Option<String> {
+    /// Returns why the latest revision has no canary, or why its canary restarts.
+    fn unusual_canary(&self) -> Option<String> {
         let (group, latest) = (self.summary.group.as_ref()?, self.latest.id());
         let reason = if group.target != latest || group.stable == latest {
             return None;
+        } else if self.summary.is_testing_start() {
+            return Some(format!(
+                "the canary restarts its program, to test whether new Pods can start with revision {latest}"
+            ));
         } else if group.stage == Stage::Promoted {
             "it was promoted"
         } else if self.summary.is_reverting() {

@@ -27,7 +27,6 @@ pub struct OwnStarts {
     count: u32,
     /// When the last start began.
     began: Duration,
-    /// How long the last successful start took.
     duration: Option<Duration>,
 }
 
@@ -50,9 +49,14 @@ impl OwnStarts {
         self.count > 1
     }
 
-    /// Returns when the last start has taken twice as long as the last successful one, and this margin.
-    pub fn overdue_at(&self, margin: Duration) -> Option<Duration> {
-        let allowed = self.duration?.saturating_mul(2).saturating_add(margin);
+    /// Returns how long the last successful start took.
+    pub fn duration(&self) -> Option<Duration> {
+        self.duration
+    }
+
+    /// Returns when the last start has taken twice the `usual` time, and this margin.
+    pub fn overdue_at(&self, usual: Duration, margin: Duration) -> Option<Duration> {
+        let allowed = usual.saturating_mul(2).saturating_add(margin);
         self.began.checked_add(allowed)
     }
 }

@@ -328,13 +328,17 @@ impl Replay {
     fn grant(&mut self, path: Path, facts: &Facts<'_>) {
         let is_base = path.position == path.base;
         let number = self.granted(facts.attempt).number + 1;
+        let mut failure = path.failure.clone();
+        if let Some(AttemptProgress::Error(cause, reason)) = facts.progress {
+            (failure.cause, failure.reason) = (*cause, reason.clone());
+        }
         self.step = (path.revisions.get(path.position)).map(|config_maps| AttemptSpec {
             config_maps: config_maps.clone(),
             number,
             prefers_restart: false,
             needs_start: is_base,
             is_stored: path.position > 0 || facts.attempt.is_stored,
-            rollback: is_base.then(|| path.failure.clone()),
+            rollback: is_base.then_some(failure),
         });
         self.state = State::Replaying(path);
     }

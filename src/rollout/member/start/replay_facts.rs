@@ -100,8 +100,9 @@ impl Member {
                 return Some((revision, self.own_failure(*cause, reason)));
             }
         }
-        if is_due(self.start_test_ends_at(), now) {
-            let reason = "the program did not pass its health check after a restart";
+        if is_due(self.doubtful_start_ends_at(), now) {
+            let reason =
+                "the program did not become healthy within twice the time of an earlier start";
             return Some((revision, self.own_failure(Cause::Health, reason)));
         }
         let failed = (self.inherited_start.filter(|it| it.attempted == revision))?.failed;
@@ -112,22 +113,26 @@ impl Member {
         Some((failed, self.own_failure(Cause::Exit, &reason)))
     }
 
-    /// Returns when the canary stops waiting for the health of a program that it has restarted to test an edit.
+    /// Returns when the member stops waiting for the health of a new program, if that is before `rollout-timeout`.
     ///
-    /// The test has stopped a working program, and a start is known to be able to hang, so `rollout-timeout` is too long.
-    pub(in crate::member) fn start_test_ends_at(&self) -> Option<Duration> {
-        let (group, local) = (self.group()?, &self.reported);
-        let is_waiting = self.attempted() == Some(group.target)
-            && self.is_start_test(group.target)
-            && group.starts.needs_test(group.target)
-            && (local.started_with, &local.start_result) == (Some(group.target), &None)
+    /// That applies if the group knows that this start hangs, or if the canary has stopped a working program to test it.
+    pub(in crate::member) fn doubtful_start_ends_at(&self) -> Option<Duration> {
+        let (group, local, revision) = (self.group()?, &self.reported, self.attempted()?);
+        let is_waiting = (local.started_with, &local.start_result) == (Some(revision), &None)
             && self.replay.phase() == ReplayPhase::Idle
             && self.replay.is_first_round();
         if !is_waiting {
             return None;
         }
-        self.own_starts
-            .overdue_at(self.config.settings.stability_window)
+        let is_test = revision == group.target
+            && self.is_start_test(revision)
+            && group.starts.needs_test(revision);
+        let usual = if is_test {
+            self.own_starts.duration()
+        } else {
+            group.starts.time_if_hanging(revision)
+        };
+        (self.own_starts).overdue_at(usual?, self.config.settings.stability_window)
     }
 
     /// Returns whether the canary must restart with this edit, because only a start shows that it is a fix.
@@ -180,9 +185,11 @@ impl Member {
         if !self.replay.awaits_history() {
             return None;
         }
+        let (revision, group) = (self.attempted()?, self.group()?);
         Some(Request::Predecessors {
-            revision: self.attempted()?,
-            started: self.group()?.starts.proven(),
+            revision,
+            is_edit: revision == group.target && revision != group.stable,
+            started: group.starts.proven(),
         })
     }
 
@@ -241,14 +248,17 @@ impl Member {
 
     /// Records the result of this member's last start.
     pub(in crate::member) fn record_start(&self, group: &mut Group) {
-        match &self.unreported_start {
-            Some((revision, result)) if *revision == group.stable => {
-                group.starts.record_stable(*revision, result);
-            }
-            Some((revision, result)) if *revision == group.target => {
-                group.starts.record_edit(*revision, result);
-            }
-            _ => {}
+        let Some((revision, result)) = &self.unreported_start else {
+            return;
+        };
+        let before = group.starts.clone();
+        if *revision == group.stable {
+            group.starts.record_stable(*revision, result);
+        } else if *revision == group.target {
+            group.starts.record_edit(*revision, result);
+        }
+        if matches!(result, StartResult::Failed(_)) && group.starts != before {
+            group.starts.fallback_time = self.own_starts.duration();
         }
     }
 
