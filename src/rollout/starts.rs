@@ -110,7 +110,11 @@ impl Starts {
     /// Returns how long a successful start takes, if a program has run with this revision and never become healthy.
     pub(crate) fn time_if_hanging(&self, revision: ConfigMapRevisionId) -> Option<Duration> {
         let (failed, failure) = self.failure.as_ref()?;
-        (self.fallback_time).filter(|_| *failed == revision && failure.cause == Cause::Health)
+        if *failed == revision && failure.cause == Cause::Health {
+            self.fallback_time
+        } else {
+            None
+        }
     }
 
     fn has_result_for(&self, edit: ConfigMapRevisionId) -> bool {

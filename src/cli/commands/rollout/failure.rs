@@ -26,15 +26,12 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                 "New Pods cannot start with revision {revision}. Its start failed on {}",
                 failure.pod
             );
-            let mut lines = cause_lines(&outcome, &failure.reason, error, &failure.pod);
-            if report
-                .summary
-                .members
-                .iter()
-                .all(|it| it.name != failure.pod)
-            {
-                lines.retain(|it| *it != log_advice(&failure.pod));
-            }
+            let members = &report.summary.members;
+            let mut lines = if members.iter().any(|it| it.name == failure.pod) {
+                cause_lines(&outcome, &failure.reason, error, &failure.pod)
+            } else {
+                outcome_lines(&outcome, &failure.reason, error, &failure.pod)
+            };
             if revision != report.latest.id() {
                 lines.push(format!(
                     "No program has started with revision {} yet.",
@@ -355,8 +352,18 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     Some(lines)
 }
 
-/// Returns the lines of the Pod's error, and then the outcome with its reason, without repeating either.
+/// Returns the [`outcome_lines`], and refers to the Pod's log if its error is unknown.
 fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<String> {
+    let mut lines = outcome_lines(outcome, reason, error, pod);
+    // The name can come from the rollout state.
+    if error.is_empty() && is_name(pod) {
+        lines.push(log_advice(pod));
+    }
+    lines
+}
+
+/// Returns the lines of the Pod's error, and then the outcome with its reason, without repeating either.
+fn outcome_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<String> {
     // The Pod's error can be the reason or its end, together with the private text that the rollout state omits.
     let origin = format!(" (on Pod {pod})");
     let details: Vec<&str> = error
@@ -380,10 +387,6 @@ fn cause_lines(outcome: &str, reason: &str, error: &[String], pod: &str) -> Vec<
     let mut lines = quote(pod, &details);
     lines.push(format!("{outcome}."));
     lines.push(format!("Cause: {}.", reason.trim_end_matches('.')));
-    // The name can come from the rollout state.
-    if error.is_empty() && is_name(pod) {
-        lines.push(log_advice(pod));
-    }
     lines
 }
 

@@ -7,7 +7,7 @@ use crate::{ConfigMapRevisionId, Handover, Local};
 /// The start during which the previous container has exited.
 #[derive(Debug, Clone, Copy)]
 pub struct InheritedStart {
-    /// The revision that the previous member had chosen. The exit says nothing about any other choice.
+    /// The revision that the previous member had chosen. The exit does not count against any other revision.
     pub attempted: ConfigMapRevisionId,
     /// The revision with which the program could not start. In a replay, it is an older one.
     pub failed: ConfigMapRevisionId,
