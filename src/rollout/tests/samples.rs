@@ -15,6 +15,9 @@ const SAMPLES: &str = include_str!("../../../tests/samples/0.1.0/variants.jsonl"
 /// Each line has the annotations of a large group's state object, and the data of a shard.
 const LARGE_SAMPLES: &str = include_str!("../../../tests/samples/fe092827/variants.jsonl");
 
+/// Each line has a state with the results of starts, and the handover of a container that has fallen back.
+const START_SAMPLES: &str = include_str!("../../../tests/samples/0.2.0/variants.jsonl");
+
 /// Returns the variant for a line of the samples.
 fn pick<T: Clone>(line: usize, variants: &[T]) -> T {
     variants[line % variants.len()].clone()
@@ -236,5 +239,43 @@ fn variants_of_large_group_in_samples_keep_their_meaning() {
         let shard = Shard::parse(ShardId::of(member()), "1".into(), &sample["shard"]);
         let stored = shard.entries()[&member()].report.as_deref();
         assert_eq!(stored, Some(&report(line)), "line {}", line + 1);
+    }
+}
+
+fn state_with_starts(line: usize) -> RolloutState {
+    use StartResult::{Failed, Lasted, LastedAfterRestart};
+    let mut group = state(line, Stage::Canary).group.unwrap();
+    let failed = Failed(Failure {
+        pod: "web-0".into(),
+        reason: "a reason".into(),
+        cause: Cause::Health,
+    });
+    let result = pick(line, &[Lasted, LastedAfterRestart, failed.clone()]);
+    let starts = &mut group.starts;
+    starts.record_stable(config_maps("web", "older").id(), &result);
+    starts.record_stable(group.stable, &failed);
+    starts.record_edit(group.target, &result);
+    starts.is_last_discarded = line == 0;
+    starts.fallback_time = Some(Duration::from_millis(1500));
+    for row in group.rows.values_mut() {
+        row.restarts = Some(3);
+    }
+    RolloutState::new(Some(group))
+}
+
+#[test]
+fn variants_of_starts_in_samples_keep_their_meaning() {
+    let expected = Handover {
+        unproven_start: Some(config_maps("web", "older").id()),
+        replayed: Some(config_maps("web", "old").id()),
+        ..Handover::default()
+    };
+    assert_eq!(START_SAMPLES.lines().count(), 3);
+    for (line, text) in START_SAMPLES.lines().enumerate() {
+        let sample: Value = serde_json::from_str(text).unwrap();
+        let state = RolloutState::parse(sample["state"].as_str());
+        assert_eq!(state, Ok(state_with_starts(line)), "line {}", line + 1);
+        let handover: Handover = serde_json::from_value(sample["handover"].clone()).unwrap();
+        assert_eq!(handover, expected);
     }
 }
