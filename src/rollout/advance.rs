@@ -12,7 +12,7 @@
 //! | The target repairs a member. | [`record_repair`] |
 //! | Another member may become the canary. | [`Group::remove_canary`] |
 //! | The target fails. | [`record_failure`] |
-//! | A revision becomes stable. | [`complete`], [`adopt_common_revision`] and [`Group::propose`] |
+//! | A revision becomes stable. | [`complete`], [`adopt_own_copy`] and [`Group::propose`] |
 //!
 //! The user's commands are [`RolloutState::retry`](crate::RolloutState::retry) and
 //! [`promote`](crate::RolloutState::promote).
@@ -21,11 +21,12 @@ mod observation;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use self::observation::{MemberWait, Observation, Pods, Witness};
 use crate::{
-    Canary, ConfigMapRevisionId, Event, Failure, Group, Load, PodId, StableTemplate, Stage,
+    Canary, ConfigMapRevisionId, Event, Failure, Group, Load, PodId, Row, StableTemplate, Stage,
 };
 
 /// Makes every change that the observation justifies, and returns the events.
@@ -52,7 +53,7 @@ pub fn advance(
     record_release(group, seen);
     end_trial(group, seen);
     record_members(group);
-    adopt_common_revision(group, seen);
+    adopt_own_copy(group, seen);
     last_window.track(group, seen);
     complete(group, seen, *last_window);
     record_stable_template(group, seen);
@@ -169,19 +170,28 @@ pub fn record_failure(
     Some(Event::Failed(revision, failure.clone()))
 }
 
-/// Rule 8: makes the own copy of all members stable. That happens if all Pods were replaced and started with an edit.
-/// The stable revision may not work with those Pods.
-fn adopt_common_revision(group: &mut Group, seen: &Observation<'_>) {
-    if let Some(common) = group.common_revision()
-        && common != group.stable
-        && common != group.target
-        && !seen.lacks_reports
-        && seen.witnesses_of(common).next().is_some()
-        && group.rows.values().all(|row| row.is_fallback)
-        && !group.lacks_leader(common, |id| seen.pods.is_available(id))
+/// Rule 8: makes the most common own copy stable, if no member returns to the stable revision any more.
+///
+/// That happens if all Pods were replaced and started with an edit. The stable revision may not work with those Pods,
+/// and may allow what they all deny. The target is no candidate, because it can still fail.
+fn adopt_own_copy(group: &mut Group, seen: &Observation<'_>) {
+    let has_left = |row: &Row| row.revision != group.stable && row.is_fallback;
+    let is_settled = (group.rows.values()).all(|row| has_left(row) && row.slot.is_none());
+    if !is_settled || seen.lacks_reports {
+        return;
+    }
+    let mut counts: BTreeMap<ConfigMapRevisionId, usize> = BTreeMap::new();
+    for (id, row) in &group.rows {
+        if row.revision != group.target && seen.pods.is_available(*id) {
+            *counts.entry(row.revision).or_default() += 1;
+        }
+    }
+    if let Some((copy, _)) = counts.into_iter().max_by_key(|(_, count)| *count)
+        && seen.witnesses_of(copy).next().is_some()
+        && !group.lacks_leader(copy, |id| seen.pods.is_available(id))
     {
         let was_complete = group.target == group.stable;
-        group.set_stable(common);
+        group.set_stable(copy);
         if was_complete {
             group.begin();
         }

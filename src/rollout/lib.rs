@@ -62,8 +62,8 @@
 //!    A rejected edit also gets another canary when a rejection of the endpoints ends.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. After `rollout-timeout`, the window also runs without members that ignore their turn.
-//!    A revision that is the own copy of all members also becomes stable. The window does not
-//!    run during a rolling update or after an undo. After an outage of the API server,
+//!    If no member has the stable revision as its own copy, the most common own copy other than the target becomes
+//!    stable. The window does not run during a rolling update or after an undo. After an outage of the API server,
 //!    it starts again when every member has had time to reconnect. If the group elects a leader, the
 //!    revision is not stable until a leader has passed a window with it. Until then, it does not
 //!    become the own copy of a new Pod that has the stable revision's template either. A program that refuses to reload

@@ -36,12 +36,13 @@ pub const FOLLOWER: Option<Role> = Some(Role::Follower);
 /// How far [`Fixture::time_until`] looks ahead. This is longer than any delay in the rules.
 const HORIZON: Duration = Duration::from_secs(3600);
 
-/// The content of the ConfigMaps. `A` is stable at first, `B` is an edit, and `C` is a later edit.
+/// The content of the ConfigMaps. `A` is stable at first, `B` is an edit, and `C` and `D` are later edits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Revision {
     A,
     B,
     C,
+    D,
 }
 
 impl Revision {
@@ -54,7 +55,7 @@ impl Revision {
     }
 
     pub fn of(id: ConfigMapRevisionId) -> Revision {
-        let all = [Revision::A, Revision::B, Revision::C];
+        let all = [Revision::A, Revision::B, Revision::C, Revision::D];
         all.into_iter().find(|it| it.id() == id).unwrap()
     }
 }

@@ -1,5 +1,7 @@
 //! Runs edits that a running program accepts, although no new program can start with them.
 
+use std::collections::BTreeSet;
+
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use kubesup_rollout::Verdict;
 use kubesup_rollout::history::predecessors;
@@ -8,7 +10,7 @@ use crate::secs;
 use crate::world::Edit::{
     self, Forged, New, Newer, Old, ReloadOnly, Typo, Unhealthy, Unready, WrongPort,
 };
-use crate::world::{CHART, Change, ProbeTarget, Reload, SETUP, Setup, World};
+use crate::world::{CHART, Change, Image, ProbeTarget, Reload, SETUP, Setup, World};
 
 const LARGE: Setup = Setup {
     replicas: 8,
@@ -423,5 +425,26 @@ fn new_pod_does_not_wait_long_for_start_that_is_known_to_hang() {
         recovers_from(&mut world, Change::Delete(0), 330);
         assert_reported(&mut world, WrongPort);
         recovers_from(&mut world, Change::Delete(setup.replicas), 40);
+    }
+}
+
+#[test]
+fn new_pod_gets_no_revision_that_release_has_replaced() {
+    for setup in [SETUP, LARGE] {
+        let mut world = World::new(setup);
+        world.change(Change::Release(New, Image::V2));
+        world.within(60, |it| it.working().any(|pod| pod.loaded() == Some(New)));
+        world.change(Change::Edit(Newer));
+        world.within(300, |it| !it.is_updating());
+        world.change(Change::Edit(Typo));
+        world.within(120, |it| it.group().failure().is_some());
+        world.settle();
+        let running: BTreeSet<_> = world.working().filter_map(|it| it.loaded()).collect();
+        assert_eq!(running, [New, Newer].into());
+
+        let index = world.pods.len();
+        recovers_from(&mut world, Change::Delete(index - 1), 30);
+        let loaded = world.pods[index].loaded().unwrap();
+        assert!(running.contains(&loaded), "{loaded:?}");
     }
 }

@@ -1,6 +1,8 @@
 //! Tests rule 8: the target becomes stable.
 
 use super::*;
+use crate::Row;
+use crate::tests::fixture::Revision::D;
 use crate::tests::fixture::{FOLLOWER, VERIFIED_LEADER};
 
 /// Observes when `B` becomes stable.
@@ -75,18 +77,23 @@ fn next_edit_ends_last_window() {
     }
 }
 
-/// A revision that is the own copy of all members also becomes stable.
+/// If no member has the stable revision as its own copy, the most common own copy other than the target becomes stable.
 #[test]
-fn own_copy_of_all_members_becomes_stable() {
+fn most_common_own_copy_becomes_stable() {
     let replaced = || updated_pod().edit(B).start();
     let overtaken = |pod: Fixture| {
         pod.edit(C)
             .peers_run(B)
             .row(PEER, |it| it.is_fallback = true)
     };
+    let keeps =
+        |copy: Revision| move |row: &mut Row| (row.revision, row.is_fallback) = (copy.id(), true);
     table! { becomes_stable;
         "all have the copy": overtaken(replaced().works()).row(THIRD, |it| it.is_fallback = true) => Immediately;
         "one member has another copy": overtaken(replaced().works()) => Never;
+        "one member has the stable revision": overtaken(replaced().works()).row(THIRD, keeps(A)) => Never;
+        "the others have started with the target": overtaken(replaced().works()).row(PEER, keeps(C)).row(THIRD, keeps(C)) => Immediately;
+        "the others have another edit": overtaken(replaced().works()).row(PEER, keeps(D)).row(THIRD, keeps(D)) => Never;
     }
 }
 
