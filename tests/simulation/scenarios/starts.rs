@@ -439,7 +439,7 @@ fn new_pod_gets_no_revision_that_release_has_replaced() {
         world.change(Change::Edit(Typo));
         world.within(120, |it| it.group().failure().is_some());
         world.settle();
-        let running: BTreeSet<_> = world.working().filter_map(|it| it.loaded()).collect();
+        let running: BTreeSet<_> = world.working().map(|it| it.loaded().unwrap()).collect();
         assert_eq!(running, [New, Newer].into());
 
         let index = world.pods.len();
