@@ -18,15 +18,16 @@
 //! [`promote`](crate::RolloutState::promote).
 
 mod observation;
+mod own_copy;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use self::observation::{MemberWait, Observation, Pods, Witness};
+use self::own_copy::adopt_own_copy;
 use crate::{
-    Canary, ConfigMapRevisionId, Event, Failure, Group, Load, PodId, Row, StableTemplate, Stage,
+    Canary, ConfigMapRevisionId, Event, Failure, Group, Load, PodId, StableTemplate, Stage,
 };
 
 /// Makes every change that the observation justifies, and returns the events.
@@ -168,34 +169,6 @@ pub fn record_failure(
         .previous
         .take_if(|(previous, _)| *previous == revision);
     Some(Event::Failed(revision, failure.clone()))
-}
-
-/// Rule 8: makes the most common own copy stable, if no member returns to the stable revision any more.
-///
-/// That happens if all Pods were replaced and started with an edit. The stable revision may not work with those Pods,
-/// and may allow what they all deny. The target is no candidate, because it can still fail.
-fn adopt_own_copy(group: &mut Group, seen: &Observation<'_>) {
-    let has_left = |row: &Row| row.revision != group.stable && row.is_fallback;
-    let is_settled = (group.rows.values()).all(|row| has_left(row) && row.slot.is_none());
-    if !is_settled || seen.lacks_reports {
-        return;
-    }
-    let mut counts: BTreeMap<ConfigMapRevisionId, usize> = BTreeMap::new();
-    for (id, row) in &group.rows {
-        if row.revision != group.target && seen.pods.is_available(*id) {
-            *counts.entry(row.revision).or_default() += 1;
-        }
-    }
-    if let Some((copy, _)) = counts.into_iter().max_by_key(|(_, count)| *count)
-        && seen.witnesses_of(copy).next().is_some()
-        && !group.lacks_leader(copy, |id| seen.pods.is_available(id))
-    {
-        let was_complete = group.target == group.stable;
-        group.set_stable(copy);
-        if was_complete {
-            group.begin();
-        }
-    }
 }
 
 /// The timer of the stability window that begins when every available member has the target, or has ignored it for
@@ -349,6 +322,7 @@ impl Group {
             let row = self.rows.get(&canary.pod);
             !canary.was_down && row.is_some_and(|row| !row.is_fallback)
         });
+        self.record_replaced_target(latest);
         (self.target, self.is_release) = (latest, false);
         self.warnings.clear();
         self.begin();
@@ -383,7 +357,10 @@ impl Group {
             self.starts.set_stable(revision);
             (self.stable, self.stored_size) = (revision, None);
         }
-        self.is_release &= revision != self.target;
+        if revision == self.target {
+            self.is_release = false;
+            self.replaced.clear();
+        }
         self.mark_fallbacks();
     }
 }

@@ -78,6 +78,10 @@ pub struct Group {
     pub starts: Starts,
     /// The revision that the group is rolling out, or rolled out last.
     pub target: ConfigMapRevisionId,
+    /// The revisions that later edits have replaced since the last complete rollout, with the oldest first. A Pod that
+    /// has started with one of them may still run it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<ConfigMapRevisionId>,
     /// Which members may attempt the target.
     pub stage: Stage,
     /// The member that tries the target first, or that retries it after a failure.

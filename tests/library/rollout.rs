@@ -117,6 +117,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         canary: None,
         is_release: false,
         released_revision: None,
+        replaced: Vec::new(),
         rows: rows.collect(),
     }
 }

@@ -9,6 +9,7 @@ mod groups;
 mod health;
 mod large;
 mod leaders;
+mod own_copies;
 mod pod_faults;
 mod programs;
 mod regressions;

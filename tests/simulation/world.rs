@@ -30,14 +30,14 @@ pub use controller::Strategy;
 pub use excuses::Excuse;
 pub use group::Needs;
 pub use guarantees::Guarantee;
-pub use pod::{ProbeTarget, peer, pod_name};
+pub use pod::{Pod, ProbeTarget, peer, pod_name};
 pub use program::{Edit, Image, Reload, SecretSource};
 pub use quirks::Quirk;
 
 use self::controller::{Spec, Step};
 use self::history::History;
 use self::log::Log;
-use self::pod::{Pod, Status};
+use self::pod::Status;
 use self::program::{NAMES, Template};
 use self::shards::Shards;
 use crate::secs;

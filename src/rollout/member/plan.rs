@@ -79,6 +79,7 @@ impl Member {
             workload: None,
             template: None,
             released_revision: None,
+            replaced: Vec::new(),
             config_maps: self.config.config_maps.clone(),
             secrets: Vec::new(),
             stable,

@@ -123,6 +123,7 @@ pub fn stable_group() -> Group {
         canary: None,
         is_release: false,
         released_revision: None,
+        replaced: Vec::new(),
         secret_floor: None,
         rejection: None,
         warnings: Vec::new(),

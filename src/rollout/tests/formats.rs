@@ -52,6 +52,7 @@ pub(super) fn group() -> Group {
         }),
         is_release: false,
         released_revision: None,
+        replaced: Vec::new(),
         rows: [
             (PodId::of("a"), row(target, Some(Slot::Reload))),
             (PodId::of("b"), row(stable, None)),

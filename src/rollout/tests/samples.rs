@@ -91,6 +91,7 @@ fn state(line: usize, stage: Stage) -> RolloutState {
         }),
         is_release: line == 6,
         released_revision: None,
+        replaced: Vec::new(),
         secret_floor: Some(2),
         rejection: Some((pod, rejection)),
         warnings: vec!["a warning".into()],

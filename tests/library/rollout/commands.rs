@@ -204,6 +204,18 @@ fn wait_fails_only_for_live_revision_or_timeout() {
     let outcome = group.run(&["status", "--wait"]);
     assert_outcome(&outcome, 1, "and is being rolled back");
     assert_outcome(&outcome, 1, "So far, 2 of 3 Pods run the previous");
+    // A member that has started with that edit keeps it.
+    let mut split = Record {
+        stage: failed().stage,
+        ..record("old", "new", &[("superseded", None), OLD, OLD])
+    };
+    (split.rows.values_mut()).for_each(|row| row.is_fallback = true);
+    group.store(split);
+    assert_outcome(
+        &group.run(&["status", "--wait"]),
+        1,
+        "Only 2 of 3 Pods run the previous configuration, and new Pods start with it.\nThe Pods differ",
+    );
     group.store(Record {
         stage: failed().stage,
         ..record("old", "new", &[NEW, ("old", Some(Slot::Restart)), OLD])

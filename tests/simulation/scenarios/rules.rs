@@ -524,9 +524,10 @@ fn crash_looping_container_does_not_fail_reload() {
     world.settle();
     let mut reasons = world.log.reasons();
     reasons.dedup();
+    let no_start = "RolloutFallbackFailed";
     assert_eq!(
         reasons,
-        ["RolloutStarted", "RolloutComplete", "RolloutFallbackFailed"]
+        ["RolloutStarted", no_start, "RolloutComplete", no_start]
     );
 }
 

@@ -1,7 +1,5 @@
 //! Runs edits that a running program accepts, although no new program can start with them.
 
-use std::collections::BTreeSet;
-
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use kubesup_rollout::Verdict;
 use kubesup_rollout::history::predecessors;
@@ -10,7 +8,7 @@ use crate::secs;
 use crate::world::Edit::{
     self, Forged, New, Newer, Old, ReloadOnly, Typo, Unhealthy, Unready, WrongPort,
 };
-use crate::world::{CHART, Change, Image, ProbeTarget, Reload, SETUP, Setup, World};
+use crate::world::{CHART, Change, Pod, ProbeTarget, Reload, SETUP, Setup, World};
 
 const LARGE: Setup = Setup {
     replicas: 8,
@@ -429,22 +427,21 @@ fn new_pod_does_not_wait_long_for_start_that_is_known_to_hang() {
 }
 
 #[test]
-fn new_pod_gets_no_revision_that_release_has_replaced() {
-    for setup in [SETUP, LARGE] {
-        let mut world = World::new(setup);
-        world.change(Change::Release(New, Image::V2));
-        world.within(60, |it| it.working().any(|pod| pod.loaded() == Some(New)));
-        world.change(Change::Edit(Newer));
-        world.within(300, |it| !it.is_updating());
-        world.change(Change::Edit(Typo));
-        world.within(120, |it| it.group().failure().is_some());
-        world.settle();
-        let running: BTreeSet<_> = world.working().map(|it| it.loaded().unwrap()).collect();
-        assert_eq!(running, [New, Newer].into());
-
+fn new_pod_reloads_edit_that_is_not_stable_yet_before_it_is_ready() {
+    for setup in [SETUP, CHART, LARGE] {
+        let probe_target = ProbeTarget::Kubesup;
+        let mut world = World::new(Setup {
+            probe_target,
+            ..setup
+        });
+        world.change(Change::Edit(ReloadOnly));
+        world.within(120, |it| it.all_run(ReloadOnly));
+        assert_eq!(Edit::of(world.group().stable), Old);
         let index = world.pods.len();
-        recovers_from(&mut world, Change::Delete(index - 1), 30);
-        let loaded = world.pods[index].loaded().unwrap();
-        assert!(running.contains(&loaded), "{loaded:?}");
+        world.change(Change::Delete(0));
+        world.within(30, |it| it.pods.get(index).is_some_and(Pod::is_available));
+        assert_eq!(world.pods[index].loaded(), Some(ReloadOnly));
+        world.within(120, |it| Edit::of(it.group().stable) == ReloadOnly);
+        assert_reported(&mut world, ReloadOnly);
     }
 }

@@ -299,7 +299,15 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         };
         lines.push(format!("{change} failed on {pod}: {reason}."));
     }
-    let running = running(rows().filter(has_returned).count(), members.len());
+    let returned: Vec<_> = rows().filter(has_returned).map(|it| it.revision).collect();
+    let differs = returned.iter().any(|it| Some(it) != returned.first());
+    let running = if differs {
+        let count = returned.iter().filter(|it| **it == group.stable).count();
+        let verb = if count == 1 { "runs" } else { "run" };
+        format!("Only {count} of {} Pods {verb}", members.len())
+    } else {
+        running(returned.len(), members.len())
+    };
     let suspects = other_suspects(report, group, failure.cause);
     let has_other_suspect = !suspects.is_empty();
     let new_pods = match (&report.details.stable, failure.cause) {
@@ -310,6 +318,12 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         (Some(_), _) => ", and new Pods start with it",
     };
     lines.push(format!("{running} the previous configuration{new_pods}."));
+    if differs {
+        lines.push(
+            "The Pods differ, because an earlier edit did not reach all of them. A fix reaches every Pod."
+                .to_owned(),
+        );
+    }
     if has_other_suspect {
         let suspects = suspects.join(" or ");
         lines.push(format!(

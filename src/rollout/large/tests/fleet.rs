@@ -84,6 +84,7 @@ impl Fleet {
             workload: Some(workload.reference.clone()),
             template: Some(workload.template),
             released_revision: None,
+            replaced: Vec::new(),
             config_maps: vec!["web".into()],
             secrets: Vec::new(),
             stable: stable.id(),

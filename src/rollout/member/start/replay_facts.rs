@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::replay::{Facts, Finding};
+use crate::advance::Pods;
 use crate::member::Member;
 use crate::member::peer_view::PeerView;
 use crate::member::state::{ContainerHistory, Readiness};
@@ -160,14 +161,21 @@ impl Member {
         let Some(group) = self.usable_group() else {
             return false;
         };
-        let has_been_stable =
-            revision == group.stable || (revision != group.target && self.has_copy_of(revision));
+        // The peers run such a revision, or are about to, so the Pod must not become ready with an older one.
+        let is_spread = if revision == group.target && revision != group.stable {
+            // A rolling update does not test the leader's role, and only a Pod with the stable revision may be able to lead.
+            let is_untested =
+                group.is_release && group.lacks_leader(revision, |id| self.roster.is_available(id));
+            group.is_proven(revision) && !is_untested
+        } else {
+            revision == group.stable || self.has_copy_of(revision)
+        };
         // Another image may ignore a reload that the previous Pods have applied, so its release must stall.
         let is_release = self.stable_template().is_none()
             && (self.peer_view_in(group))
                 .any_available(|it| it.template_hash != self.config.template_hash);
         group.starts.proven() != Some(revision)
-            && (has_been_stable || self.is_start_test(revision))
+            && (is_spread || self.is_start_test(revision))
             && !is_release
     }
 

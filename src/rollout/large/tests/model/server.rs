@@ -38,6 +38,7 @@ pub fn group(stage: Stage) -> Group {
         workload: Some(workload(0).reference),
         template: Some(workload(0).template),
         released_revision: None,
+        replaced: Vec::new(),
         config_maps: vec!["web".to_owned()],
         secrets: Vec::new(),
         stable: *OLD,

@@ -1,0 +1,124 @@
+//! Replaces an edit with which a Pod has started before that edit is stable. Such a Pod cannot roll it back.
+
+use kubesup_rollout::MaxUnavailable;
+
+use crate::secs;
+use crate::world::Edit::{self, New, Newer, Old, Typo};
+use crate::world::{Change, Image, Pod, SETUP, Setup, World};
+
+const LARGE: Setup = Setup {
+    replicas: 8,
+    size_limit: Some(6),
+    window: secs(10),
+    timeout: secs(60),
+    ..SETUP
+};
+
+/// Each setup with two good edits in both orders, because the order of their IDs must not matter.
+fn cases() -> impl Iterator<Item = (Setup, Edit, Edit)> {
+    let setups = [SETUP, LARGE].into_iter();
+    setups.flat_map(|it| [(it, New, Newer), (it, Newer, New)])
+}
+
+fn serving(world: &World, edit: Edit) -> usize {
+    let has_edit = |pod: &&Pod| pod.is_available() && pod.loaded() == Some(edit);
+    world.working().filter(has_edit).count()
+}
+
+/// Begins a release with the first edit, and applies the second one when a new Pod is available.
+fn interrupted_release(setup: Setup, first: Edit, second: Edit) -> World {
+    let mut world = World::new(setup);
+    world.change(Change::Release(first, Image::V2));
+    world.within(60, |it| serving(it, first) > 0);
+    world.change(Change::Edit(second));
+    world
+}
+
+fn fail_typo(world: &mut World) {
+    world.change(Change::Edit(Typo));
+    world.within(120, |it| it.group().failure().is_some());
+    world.settle();
+}
+
+/// Replaces a Pod that runs this edit, and returns the edit with which the new Pod becomes available.
+fn replace(world: &mut World, edit: Edit) -> Option<Edit> {
+    let old = world.active().find(|(_, it)| it.loaded() == Some(edit));
+    let (old, new) = (old.unwrap().0, world.pods.len());
+    world.change(Change::Delete(old));
+    world.within(60, |it| it.pods.get(new).is_some_and(Pod::is_available));
+    world.pods[new].loaded()
+}
+
+#[test]
+fn new_pod_gets_newest_edit_of_release() {
+    for (setup, first, second) in cases() {
+        let mut world = interrupted_release(setup, first, second);
+        world.within(300, |it| serving(it, second) == setup.replicas - 1);
+        fail_typo(&mut world);
+        assert_ne!(serving(&world, first), 0);
+        assert_eq!(replace(&mut world, second), Some(second));
+    }
+}
+
+#[test]
+fn canary_keeps_edit_with_which_its_peers_have_started() {
+    for (setup, first, second) in cases() {
+        let mut world = interrupted_release(setup, first, second);
+        world.within(300, |it| !it.is_updating() && it.all_run(second));
+        assert!(world.group().canary.is_some());
+        fail_typo(&mut world);
+        assert!(world.all_run(second));
+    }
+}
+
+#[test]
+fn stalled_release_keeps_newest_edit_after_its_pods_are_replaced() {
+    for (first, second) in [(New, Newer), (Newer, New)] {
+        let mut world = interrupted_release(SETUP, first, second);
+        world.within(60, |it| serving(it, second) > 0);
+        world.change(Change::Edit(Typo));
+        world.run(60);
+        assert_eq!([Old, first, second].map(|it| serving(&world, it)), [1; 3]);
+        assert_eq!(Edit::of(world.group().stable), Old);
+
+        let old = world.active().find(|(_, it)| it.loaded() == Some(Old));
+        world.change(Change::Delete(old.unwrap().0));
+        world.within(400, |it| serving(it, second) == 2);
+        world.settle();
+        let holders = world.active().filter(|(_, it)| it.loaded() == Some(second));
+        for index in holders.map(|(index, _)| index).collect::<Vec<_>>() {
+            world.change(Change::Delete(index));
+        }
+        world.within(10, |it| serving(it, second) == 0);
+        world.settle();
+        assert_eq!([first, second].map(|it| serving(&world, it)), [1, 2]);
+    }
+}
+
+#[test]
+fn pods_keep_proven_edit_with_which_one_has_started() {
+    let mut world = World::new(Setup {
+        replicas: 5,
+        budget: MaxUnavailable::Count(1),
+        min_ready_seconds: 10,
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    world.within(120, |it| serving(it, New) == 2);
+    assert_eq!(replace(&mut world, Old), Some(New));
+    world.run(1);
+    let before = serving(&world, New);
+    assert!(before < 5);
+    fail_typo(&mut world);
+    assert!(serving(&world, New) >= before);
+}
+
+#[test]
+fn reverted_edit_does_not_become_stable() {
+    for setup in [SETUP, LARGE] {
+        let mut world = interrupted_release(setup, New, Old);
+        world.within(300, |it| !it.is_updating());
+        fail_typo(&mut world);
+        assert_eq!(Edit::of(world.group().stable), Old);
+    }
+}
