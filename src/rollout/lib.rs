@@ -26,12 +26,13 @@
 //!    revision without a slot, with the exceptions in rule 2. A member makes the latest revision the target after a
 //!    consistent read, so an old edit cannot replace a new edit.
 //! 2. **A container starts with the stable revision** if the latest revision has failed, belongs to another Pod template,
-//!    or is about to be tried by a working Pod. It uses its own copy, or else the stored copy. If the program exits
-//!    before it was ever healthy, it next starts with the other revision, which proves nothing for the group. A Pod of
-//!    a new template uses the stable revision only in place of a failed revision, or of an edit that arrived after the
-//!    rolling update. If the program cannot start with the stable revision either, it starts with an older one and
-//!    reloads each later one. The group then reports that in its [`Starts`], and the canary of each further edit
-//!    restarts, until a start succeeds. `member/start.rs` has the details.
+//!    or is about to be tried by a working Pod. It uses its own copy, or the stored copy if it has none or has missed
+//!    the stable revision. If the program exits before it was ever healthy, it next starts with the other revision,
+//!    which proves nothing for the group. A Pod of a new template uses the stable revision only in place of a failed
+//!    revision, or of an edit that arrived after the rolling update. If the program cannot start with the stable
+//!    revision or a proven edit, it starts with an older one and reloads each later one. The group then reports that in
+//!    its [`Starts`], and the canary of each further edit restarts, until a start succeeds. `member/start.rs` has the
+//!    details.
 //! 3. **Kubernetes rolls out a release that changes the Pod template.** During the workload's update, only a failing
 //!    member of the new template applies an edit. If that template is undone, the edit is [held](Event::Held) until
 //!    [`RolloutState::retry`] or the next edit. Each edit waits five seconds for an update to begin. A return to the
@@ -62,12 +63,12 @@
 //!    A rejected edit also gets another canary when a rejection of the endpoints ends.
 //! 8. **The target becomes stable** one stability window after every available member has it, or when the next edit
 //!    arrives in that window. After `rollout-timeout`, the window also runs without members that ignore their turn.
-//!    If no member has the stable revision as its own copy, the most common own copy other than the target becomes
-//!    stable. The window does not run during a rolling update or after an undo. After an outage of the API server,
-//!    it starts again when every member has had time to reconnect. If the group elects a leader, the
-//!    revision is not stable until a leader has passed a window with it. Until then, it does not
-//!    become the own copy of a new Pod that has the stable revision's template either. A program that refuses to reload
-//!    the stable revision restarts, if another program has started with that revision.
+//!    The newest own copy other than the target also becomes stable, unless a member of another Pod template needs the
+//!    stable revision. The window does not run during a rolling update or after an undo. After an outage of the API
+//!    server, it starts again when every member has had time to reconnect. If the group elects a leader, the revision
+//!    is not stable until a leader has passed a window with it. Until then, it does not become the own copy of a new
+//!    Pod that has the stable revision's template either. A program that refuses to reload the stable revision
+//!    restarts, if another program has started with that revision.
 //! 9. **A Secret or a watched file takes a slot too,** unless the member is down. If fewer Pods work afterward, no
 //!    working member loads a Secret or an edit until the group has recovered. A working Pod that a rolling update is
 //!    about to replace loads no Secret of that release. It loads a later change after `rollout-timeout`.

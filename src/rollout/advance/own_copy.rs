@@ -43,9 +43,9 @@ fn newest_own_copy(group: &Group, seen: &Observation<'_>) -> Option<ConfigMapRev
             *counts.entry(row.revision).or_default() += 1;
         }
     }
-    let stable = group.position(group.stable);
     let ranked = (counts.into_iter()).map(|(copy, count)| (group.position(copy), count, copy));
-    let later = ranked.filter(|(position, ..)| position.is_none() || *position > stable);
+    let later =
+        ranked.filter(|(position, _, copy)| position.is_none() || group.is_later_edit(*copy));
     later.max().map(|(.., copy)| copy)
 }
 
@@ -63,7 +63,7 @@ fn may_replace_stable(group: &Group, seen: &Observation<'_>, copy: ConfigMapRevi
     let works = (group.rows.iter())
         .filter(|(_, row)| row.revision == copy)
         .all(|(id, row)| row.outcome.has_worked() && seen.pods.is_available(*id));
-    group.position(copy).is_some()
+    group.is_later_edit(copy)
         && (group.rows.values()).all(|row| Some(row.template_hash) == template)
         && works
         && seen.witnesses_of(copy).all(|it| !it.fails_check)
@@ -83,6 +83,11 @@ impl Group {
             let excess = self.replaced.len().saturating_sub(MAX_REVISIONS);
             self.replaced.drain(..excess);
         }
+    }
+
+    /// Returns whether the revision is known to be newer than the stable one.
+    pub(crate) fn is_later_edit(&self, revision: ConfigMapRevisionId) -> bool {
+        revision == self.target || self.position(revision) > self.position(self.stable)
     }
 
     /// Returns the position of a [replaced](Group::replaced) revision. A later edit has a higher one.

@@ -90,9 +90,21 @@ impl Member {
         match (self.copies.reloaded(), &self.copies.own) {
             (Some(reloaded), _) if reloaded.id() != failed => Some(reloaded),
             (_, OwnCopy::Stable(own)) => Some(own),
-            (_, OwnCopy::Provisional(own)) if own.id() != failed => Some(own),
+            (_, OwnCopy::Provisional(own)) if own.id() != failed && !self.is_outdated(own.id()) => {
+                Some(own)
+            }
             _ => self.client.stored()?.as_ref().ok(),
         }
+    }
+
+    /// Returns whether a starting container must use the stored copy instead, because its Pod has missed the stable
+    /// revision. That revision may have revoked access.
+    fn is_outdated(&self, own: ConfigMapRevisionId) -> bool {
+        self.history == ContainerHistory::New
+            && self.stable_template().is_some()
+            && self.usable_group().is_some_and(|group| {
+                group.stored_size.is_some() && own != group.stable && !group.is_later_edit(own)
+            })
     }
 
     /// Returns whether the revision is the own copy or the reloaded copy.

@@ -258,6 +258,7 @@ fn state_with_starts(line: usize) -> RolloutState {
     starts.record_edit(group.target, &result);
     starts.is_last_discarded = line == 0;
     starts.fallback_time = Some(Duration::from_millis(1500));
+    group.replaced = vec![config_maps("web", "older").id(), group.stable];
     for row in group.rows.values_mut() {
         row.restarts = Some(3);
     }

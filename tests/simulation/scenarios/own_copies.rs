@@ -1,4 +1,4 @@
-//! Replaces an edit with which a Pod has started before that edit is stable. Such a Pod cannot roll it back.
+//! Gives Pods different own copies. Neither a rollback nor a start may return to one that the group has left.
 
 use kubesup_rollout::MaxUnavailable;
 
@@ -120,5 +120,20 @@ fn reverted_edit_does_not_become_stable() {
         world.within(300, |it| !it.is_updating());
         fail_typo(&mut world);
         assert_eq!(Edit::of(world.group().stable), Old);
+    }
+}
+
+#[test]
+fn restarted_container_gets_stable_revision_that_it_has_missed() {
+    for setup in [SETUP, LARGE] {
+        let mut world = World::new(setup);
+        world.change(Change::Crash(0));
+        world.pods[0].starts_at = Some(world.now + secs(600));
+        world.change(Change::Edit(New));
+        world.within(400, |it| Edit::of(it.group().stable) == New);
+        world.change(Change::Edit(Typo));
+        world.within(120, |it| it.group().failure().is_some());
+        world.within(600, |it| it.pods[0].is_available());
+        assert_eq!(world.pods[0].loaded(), Some(New));
     }
 }

@@ -47,6 +47,7 @@ fn failed_start_tries_older_revisions_down_to_started_one() {
         "the container exits": reloaded(C).start().writes().start() => (B, true, false);
         "the next container exits too": reloaded(C).start().writes().start().writes().start() => (A, true, false);
         "a running program has exited": reloaded(C).start().works().wait(WINDOW).cannot_start() => (B, true, false);
+        "a proven edit fails": new_pod().proven(B).start().cannot_start() => (A, true, false);
         "a later edit has failed": reloaded(B).edit(C).fails_on(PEER, Exit).start().cannot_start() => (A, true, false);
     }
 }

@@ -19,13 +19,14 @@ fn container_avoids_failed_and_premature_edits() {
     }
 }
 
-/// It uses its own copy, or else the stored copy.
+/// It uses its own copy, or the stored copy if it has none or has missed the stable revision.
 #[test]
 fn container_prefers_own_copy_to_stored_copy() {
     let start = |pod: Fixture| pod.edit(B).fails_on(PEER, Exit).start();
     table! { |pod| (pod.revision(), pod.attempt().is_stored);
         "an own copy": start(working()) => (A, false);
         "no own copy": start(new_pod()) => (A, true);
+        "an outdated own copy": working().edit(C).peers_run(B).group(|it| it.stable = B.id()).fails_on(PEER, Exit).start() => (B, true);
         "neither copy": start(new_pod().group(|it| it.stored_size = None)) => (B, false);
     }
 }
@@ -34,7 +35,7 @@ fn container_prefers_own_copy_to_stored_copy() {
 /// the group.
 #[test]
 fn early_exit_switches_to_other_revision() {
-    let with_edit = || new_pod().proven(B).start();
+    let with_edit = || new_pod().edit(B).peers_are_down().start();
     let with_stable = || new_pod().edit(B).fails_on(PEER, Exit).start();
     table! { |pod| (pod.revision(), pod.has_failure());
         "an exit with the edit": with_edit().fails(Exit) => (A, false);

@@ -77,9 +77,10 @@ fn next_edit_ends_last_window() {
     }
 }
 
-/// If no member has the stable revision as its own copy, the most common own copy other than the target becomes stable.
+/// The newest own copy other than the target also becomes stable, unless a member of another Pod template needs the
+/// stable revision.
 #[test]
-fn most_common_own_copy_becomes_stable() {
+fn newest_own_copy_becomes_stable() {
     let replaced = || updated_pod().edit(B).start();
     let overtaken = |pod: Fixture| {
         pod.edit(C)
@@ -88,12 +89,19 @@ fn most_common_own_copy_becomes_stable() {
     };
     let keeps =
         |copy: Revision| move |row: &mut Row| (row.revision, row.is_fallback) = (copy.id(), true);
+    let others_keep_d = |order: &[Revision]| {
+        let pod = overtaken(replaced().works());
+        let pod = pod.group(|it| it.replaced = order.iter().map(|it| it.id()).collect());
+        pod.row(PEER, keeps(D)).row(THIRD, keeps(D))
+    };
     table! { becomes_stable;
         "all have the copy": overtaken(replaced().works()).row(THIRD, |it| it.is_fallback = true) => Immediately;
         "one member has another copy": overtaken(replaced().works()) => Never;
-        "one member has the stable revision": overtaken(replaced().works()).row(THIRD, keeps(A)) => Never;
+        "a member of another template has the stable revision": overtaken(replaced().works()).row(THIRD, keeps(A)) => Never;
         "the others have started with the target": overtaken(replaced().works()).row(PEER, keeps(C)).row(THIRD, keeps(C)) => Immediately;
-        "the others have another edit": overtaken(replaced().works()).row(PEER, keeps(D)).row(THIRD, keeps(D)) => Never;
+        "the others have an older edit": others_keep_d(&[D, B]) => Immediately;
+        "the others have a newer edit": others_keep_d(&[B, D]) => Never;
+        "the order is unknown": others_keep_d(&[]) => Never;
     }
 }
 
