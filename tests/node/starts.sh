@@ -46,7 +46,7 @@ deploy_both() {
 # Deletes one Pod. Its replacement must be ready within 30 seconds, with the same answer as the other Pods.
 replace_pod() { # BYTE SITUATION
   local pod began=$SECONDS
-  pod=$(pods_of dns '{.metadata.deletionTimestamp}{.metadata.name}' | grep -m 1 ^dns)
+  pod=$(pods_of dns '{.metadata.deletionTimestamp}{.metadata.name}' | grep ^dns | sed -n 1p)
   k delete pod "$pod" --wait=false >/dev/null
   await "a new Pod is ready $2" 30 "all_answer dns $1"
   pass "with $replicas replicas, a new Pod is ready after $((SECONDS - began)) s $2"

@@ -175,6 +175,21 @@ fn forged_names_do_not_reach_suggested_commands() {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
+fn failure_does_not_refer_to_log_of_deleted_pod() {
+    let group = Group::new();
+    group.edit("new");
+    let mut record = failed();
+    if let Stage::Failed(failure) = &mut record.stage {
+        failure.pod = "deleted".to_owned();
+    }
+    group.store(record);
+    let outcome = group.run(&["status", "--wait"]);
+    assert_outcome(&outcome, 1, "failed on deleted and was rolled back");
+    assert!(!outcome.log.contains("kubectl logs"), "{outcome:?}");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
 fn wait_fails_only_for_live_revision_or_timeout() {
     let group = Group::new();
     group.edit("new");

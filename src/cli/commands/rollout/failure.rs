@@ -1,7 +1,7 @@
 //! Describes a failed change: the program's own error, the outcome, and what the Pods run now.
 
 use kubesup_cluster::workload;
-use kubesup_rollout::{Cause, Event, Group, Load, Outcome, RECOVERY_STEPS, Row, Verdict};
+use kubesup_rollout::{Cause, Event, Failure, Group, Load, Outcome, RECOVERY_STEPS, Row, Verdict};
 use kubesup_settings::names::is_name;
 use kubesup_settings::{ObjectKind, printable};
 
@@ -26,12 +26,7 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                 "New Pods cannot start with revision {revision}. Its start failed on {}",
                 failure.pod
             );
-            let members = &report.summary.members;
-            let mut lines = if members.iter().any(|it| it.name == failure.pod) {
-                cause_lines(&outcome, &failure.reason, error, &failure.pod)
-            } else {
-                outcome_lines(&outcome, &failure.reason, error, &failure.pod)
-            };
+            let mut lines = recorded_cause_lines(report, &outcome, &failure);
             if revision != report.latest.id() {
                 lines.push(format!(
                     "No program has started with revision {} yet.",
@@ -280,7 +275,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let changes = report.changed_keys();
     let edited = edited(changes.as_deref(), group);
     let lead = format!("The edit to {edited} failed on {pod} and {outcome}");
-    let mut lines = cause_lines(&lead, &failure.reason, &report.details.program_error, pod);
+    let mut lines = recorded_cause_lines(report, &lead, failure);
     lines.extend(
         changes
             .iter()
@@ -364,6 +359,16 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         lines.extend(live_file_advice(report));
     }
     Some(lines)
+}
+
+/// Returns the [`cause_lines`] of a failure in the state, which can outlive the Pod and its log.
+fn recorded_cause_lines(report: &Report, outcome: &str, failure: &Failure) -> Vec<String> {
+    let (error, members) = (&report.details.program_error, &report.summary.members);
+    if members.iter().any(|it| it.name == failure.pod) {
+        cause_lines(outcome, &failure.reason, error, &failure.pod)
+    } else {
+        outcome_lines(outcome, &failure.reason, error, &failure.pod)
+    }
 }
 
 /// Returns the [`outcome_lines`], and refers to the Pod's log if its error is unknown.

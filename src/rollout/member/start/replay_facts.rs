@@ -162,14 +162,9 @@ impl Member {
             return false;
         };
         // The peers run such a revision, or are about to, so the Pod must not become ready with an older one.
-        let is_spread = if revision == group.target && revision != group.stable {
-            // A rolling update does not test the leader's role, and only a Pod with the stable revision may be able to lead.
-            let is_untested =
-                group.is_release && group.lacks_leader(revision, |id| self.roster.is_available(id));
-            group.is_proven(revision) && !is_untested
-        } else {
-            revision == group.stable || self.has_copy_of(revision)
-        };
+        let is_spread = revision == group.stable
+            || (revision != group.target && self.has_copy_of(revision))
+            || (revision == group.target && self.must_reload_target(group));
         // Another image may ignore a reload that the previous Pods have applied, so its release must stall.
         let is_release = self.stable_template().is_none()
             && (self.peer_view_in(group))
@@ -177,6 +172,16 @@ impl Member {
         group.starts.proven() != Some(revision)
             && (is_spread || self.is_start_test(revision))
             && !is_release
+    }
+
+    /// Returns whether a starting container must reload the target that its peers are applying, instead of avoiding it.
+    ///
+    /// A container that has worked fails the target instead. If no leader has tested the target, only a Pod with the
+    /// stable revision may be able to lead.
+    fn must_reload_target(&self, group: &Group) -> bool {
+        let may_harm_leader = (group.is_release || self.local.leader)
+            && group.lacks_leader(group.target, |id| self.roster.is_available(id));
+        self.history == ContainerHistory::New && group.stage == Stage::Proven && !may_harm_leader
     }
 
     /// See [`Grant::has_other_start`](crate::Grant::has_other_start).

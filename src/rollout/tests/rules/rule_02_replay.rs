@@ -48,6 +48,7 @@ fn failed_start_tries_older_revisions_down_to_started_one() {
         "the next container exits too": reloaded(C).start().writes().start().writes().start() => (A, true, false);
         "a running program has exited": reloaded(C).start().works().wait(WINDOW).cannot_start() => (B, true, false);
         "a proven edit fails": new_pod().proven(B).start().cannot_start() => (A, true, false);
+        "a promoted edit fails": new_pod().edit(B).stage(Stage::Promoted).start().cannot_start() => (A, false, true);
         "a later edit has failed": reloaded(B).edit(C).fails_on(PEER, Exit).start().cannot_start() => (A, true, false);
     }
 }
