@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Attempt, ContainerHistory, Member};
 use crate::advance::Pods;
-use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, Scope};
+use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, RolloutPhase, Scope};
 
 /// The maximum number of edits that a member keeps while none becomes stable. At the limit, it forgets the oldest.
 const MAX_EDITS: usize = 10;
@@ -19,7 +19,7 @@ pub struct Copies {
     /// The member first worked after it had reloaded this revision, which may have repaired its own copy. The running
     /// program returns to it instead, but a new program may be unable to start with it.
     reloaded: Option<ConfigMapRevision>,
-    /// The edits with which the program has worked since it had the stable revision, with the oldest first.
+    /// The edits since the stable revision that have worked here or have passed their canary, with the oldest first.
     edits: Vec<ConfigMapRevision>,
     /// The revisions that the group has had before the own copy, with the oldest first. They restore the group's
     /// [history](crate::history) after a reset.
@@ -133,11 +133,20 @@ impl Member {
     }
 
     /// Keeps the attempted edit for the [history](crate::history) once it has worked, and forgets a failed edit.
-    fn track_edits(&mut self, attempted: &ConfigMapRevision) {
+    ///
+    /// A proven edit counts too. The next edit can replace it after it has reached every member except this one.
+    fn track_edits(&mut self, attempted: Option<&ConfigMapRevision>) {
         let mut edits = std::mem::take(&mut self.copies.edits);
-        if !self.is_alone() && self.state.attempt().is_some_and(Attempt::has_worked) {
-            edits.retain(|it| it.id() != attempted.id());
-            edits.push(attempted.clone());
+        let has_worked = !self.is_alone() && self.state.attempt().is_some_and(Attempt::has_worked);
+        let is_new =
+            |it: &&ConfigMapRevision| self.latest() == Some(it.id()) || !edits.contains(it);
+        let loaded = attempted.filter(|_| has_worked).filter(is_new);
+        let proven = self.local.latest.as_ref().filter(|edit| {
+            (self.group()).is_some_and(|it| it.stable != edit.id() && it.is_proven(edit.id()))
+        });
+        for edit in loaded.into_iter().chain(proven) {
+            edits.retain(|it| it.id() != edit.id());
+            edits.push(edit.clone());
         }
         edits.retain(|it| !self.has_failed(it.id()));
         self.copies.edits = edits.split_off(edits.len().saturating_sub(MAX_EDITS));
@@ -176,14 +185,19 @@ impl Member {
         if is_stable {
             self.track_past();
             self.copies.reloaded = None;
-            self.copies.edits.clear();
+            let awaits_turn = self.own_copy() == Some(&attempted)
+                && (self.group()).is_some_and(|it| it.phase() == RolloutPhase::Progressing);
+            if !awaits_turn {
+                self.copies.edits.clear();
+            }
+            self.track_edits(None);
             self.copies.own = match self.history {
                 ContainerHistory::New => OwnCopy::Provisional(attempted),
                 _ => OwnCopy::Stable(attempted),
             };
             return;
         }
-        self.track_edits(&attempted);
+        self.track_edits(Some(&attempted));
 
         // The program may have ignored the reloaded copy. Any error suggests that, except bad health after it worked.
         let is_doubtful = match self.symptom(now) {

@@ -1,8 +1,8 @@
 //! Runs edits that a running program accepts, although no new program can start with them.
 
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
-use kubesup_rollout::Verdict;
 use kubesup_rollout::history::predecessors;
+use kubesup_rollout::{MaxUnavailable, Verdict};
 
 use crate::secs;
 use crate::world::Edit::{
@@ -444,4 +444,36 @@ fn new_pod_reloads_edit_that_is_not_stable_yet_before_it_is_ready() {
         world.within(120, |it| Edit::of(it.group().stable) == ReloadOnly);
         assert_reported(&mut world, ReloadOnly);
     }
+}
+
+#[test]
+fn history_has_proven_edit_that_its_writer_has_skipped() {
+    let mut world = World::new(Setup {
+        replicas: 4,
+        reload: Reload::Blind,
+        budget: MaxUnavailable::Count(1),
+        min_ready_seconds: 10,
+        ..SETUP
+    });
+    world.change(Change::Edit(New));
+    let has = |it: &World, edit| {
+        it.working()
+            .filter(|pod| pod.loaded() == Some(edit))
+            .count()
+    };
+    world.within(120, |it| has(it, New) == 3);
+    world.change(Change::Edit(Typo));
+    world.within(200, |it| it.working().all(|pod| pod.files() == Some(Typo)));
+    world.run(15);
+    assert_eq!(has(&world, Old), 1);
+    for index in (0..4)
+        .filter(|it| world.pods[*it].loaded() == Some(New))
+        .collect::<Vec<_>>()
+    {
+        world.change(Change::Disconnect(index));
+    }
+    world.within(400, |it| Edit::of(it.group().stable) == Typo);
+    let older = predecessors(&world.stored_copies, Some(world.group().stable), None);
+    let older: Vec<_> = older.iter().map(|it| Edit::of(it.id())).collect();
+    assert_eq!(older, [New, Old]);
 }
