@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::{Attempt, ContainerHistory, Member};
 use crate::advance::Pods;
-use crate::{AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, RolloutPhase, Scope};
+use crate::{
+    AttemptProgress, Cause, ConfigMapRevision, ConfigMapRevisionId, RolloutPhase, Scope, Stage,
+};
 
 /// The maximum number of edits that a member keeps while none becomes stable. At the limit, it forgets the oldest.
 const MAX_EDITS: usize = 10;
@@ -141,9 +143,10 @@ impl Member {
         let is_new =
             |it: &&ConfigMapRevision| self.latest() == Some(it.id()) || !edits.contains(it);
         let loaded = attempted.filter(|_| has_worked).filter(is_new);
-        let proven = self.local.latest.as_ref().filter(|edit| {
-            (self.group()).is_some_and(|it| it.stable != edit.id() && it.is_proven(edit.id()))
-        });
+        // A promoted edit may have worked on no member, and would block every replay.
+        let group = (self.group()).filter(|it| it.stage == Stage::Proven && it.target != it.stable);
+        let proven = (self.local.latest.as_ref())
+            .filter(|edit| group.is_some_and(|it| it.target == edit.id()));
         for edit in loaded.into_iter().chain(proven) {
             edits.retain(|it| it.id() != edit.id());
             edits.push(edit.clone());

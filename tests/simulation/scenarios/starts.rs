@@ -477,3 +477,15 @@ fn history_has_proven_edit_that_its_writer_has_skipped() {
     let older: Vec<_> = older.iter().map(|it| Edit::of(it.id())).collect();
     assert_eq!(older, [New, Old]);
 }
+
+#[test]
+fn history_lacks_promoted_edit_that_every_pod_has_rejected() {
+    let mut world = World::new(SETUP);
+    world.change(Change::Edit(Edit::Rejected));
+    world.within(60, |it| it.group().failure().is_some());
+    world.change(Change::Promote);
+    world.run(5);
+    world.change(Change::Edit(ReloadOnly));
+    world.within(120, |it| Edit::of(it.group().stable) == ReloadOnly);
+    recovers_from(&mut world, Change::Delete(0), 30);
+}
