@@ -140,9 +140,10 @@ impl Member {
     fn track_edits(&mut self, attempted: Option<&ConfigMapRevision>) {
         let mut edits = std::mem::take(&mut self.copies.edits);
         let has_worked = !self.is_alone() && self.state.attempt().is_some_and(Attempt::has_worked);
-        let is_new =
-            |it: &&ConfigMapRevision| self.latest() == Some(it.id()) || !edits.contains(it);
-        let loaded = attempted.filter(|_| has_worked).filter(is_new);
+        // An edit that is still running must not move behind a later proven edit.
+        let loaded = attempted.filter(|edit| {
+            has_worked && (self.latest() == Some(edit.id()) || !edits.contains(edit))
+        });
         // A promoted edit may have worked on no member, and would block every replay.
         let group = (self.group()).filter(|it| it.stage == Stage::Proven && it.target != it.stable);
         let proven = (self.local.latest.as_ref())

@@ -2,17 +2,10 @@
 
 use kubesup_rollout::MaxUnavailable;
 
+use super::starts::LARGE;
 use crate::secs;
 use crate::world::Edit::{self, New, Newer, Old, Typo};
 use crate::world::{Change, Image, Pod, SETUP, Setup, World};
-
-const LARGE: Setup = Setup {
-    replicas: 8,
-    size_limit: Some(6),
-    window: secs(10),
-    timeout: secs(60),
-    ..SETUP
-};
 
 /// Each setup with two good edits in both orders, because the order of their IDs must not matter.
 fn cases() -> impl Iterator<Item = (Setup, Edit, Edit)> {

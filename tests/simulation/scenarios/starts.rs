@@ -10,7 +10,7 @@ use crate::world::Edit::{
 };
 use crate::world::{CHART, Change, Pod, ProbeTarget, Reload, SETUP, Setup, World};
 
-const LARGE: Setup = Setup {
+pub(super) const LARGE: Setup = Setup {
     replicas: 8,
     size_limit: Some(6),
     window: secs(10),
