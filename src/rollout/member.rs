@@ -581,7 +581,9 @@ impl Member {
         let has_error = self.cause().is_some();
         let is_in_use = is_healthy || (self.local.applied == self.attempted() && !has_error);
         let is_restarting = self.local.wants_restart || self.local.drain.is_some();
-        let readiness = if is_healthy && !self.is_down() {
+        let awaits_window = self.state.attempt().is_some_and(|it| it.needs_window)
+            && self.progress() != Some(&AttemptProgress::Verified);
+        let readiness = if is_healthy && !self.is_down() && !awaits_window {
             Readiness::Ready
         } else if is_in_use && !is_restarting && self.is_seen_unready() {
             Readiness::Unready

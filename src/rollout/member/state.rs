@@ -92,6 +92,9 @@ pub struct Attempt {
     pub milestone: PodMilestone,
     pub readiness: Readiness,
     pub readiness_since: Duration,
+    /// Whether the program counts as healthy only after a stability window. The Pod has become ready with an older
+    /// revision of a replay, and the group makes an own copy stable as soon as it seems to work.
+    pub needs_window: bool,
 }
 
 impl Attempt {
@@ -104,6 +107,7 @@ impl Attempt {
             milestone: PodMilestone::Begun,
             readiness: Readiness::Pending,
             readiness_since: now,
+            needs_window: false,
         }
     }
 

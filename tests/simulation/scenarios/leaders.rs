@@ -84,9 +84,17 @@ fn undo_holds_edit_after_fallback_in_release() {
 }
 
 #[test]
-fn undo_holds_edit_after_rollback_in_release() {
+fn container_reloads_edit_of_release_before_it_is_ready() {
     let mut world = after_fallback_in_release(HangsLeader);
-    world.within(200, |it| is_led_with(it, Old) && it.gate() == Failed);
+    let (index, _) = *world.log.starts.last().unwrap();
+    world.within(30, |it| it.pods[index].is_available());
+    assert_eq!(world.pods[index].loaded(), Some(HangsLeader));
+}
+
+#[test]
+fn undo_holds_edit_after_rollback_in_release() {
+    let mut world = after_bad_release(CrashesLeader);
+    world.within(400, |it| is_led_with(it, Old) && it.gate() == Failed);
     assert_undo_holds_edit(&mut world, 60);
 }
 

@@ -4,8 +4,8 @@ use kubesup_rollout::MaxUnavailable;
 
 use super::starts::LARGE;
 use crate::secs;
-use crate::world::Edit::{self, New, Newer, Old, Typo};
-use crate::world::{Change, Image, Pod, SETUP, Setup, World};
+use crate::world::Edit::{self, New, Newer, Old, OutOfMemory, Typo, Unready};
+use crate::world::{Change, Image, Pod, ProbeTarget, SETUP, Setup, World};
 
 /// Each setup with two good edits in both orders, because the order of their IDs must not matter.
 fn cases() -> impl Iterator<Item = (Setup, Edit, Edit)> {
@@ -104,6 +104,28 @@ fn pods_keep_proven_edit_with_which_one_has_started() {
     assert!(before < 5);
     fail_typo(&mut world);
     assert!(serving(&world, New) >= before);
+}
+
+#[test]
+fn readiness_with_older_revision_does_not_make_own_copy_stable() {
+    for setup in [SETUP, LARGE] {
+        let mut world = World::new(Setup {
+            probe_target: ProbeTarget::Program,
+            probe: secs(5),
+            timeout: secs(60),
+            ..setup
+        });
+        world.change(Change::Release(New, Image::V2));
+        world.within(300, |it| serving(it, New) == setup.replicas - 1);
+        // The last new Pod starts with an edit that keeps it unready, and the next edit kills its container.
+        world.change(Change::Edit(Unready));
+        world.run(25);
+        world.change(Change::Edit(OutOfMemory));
+        for _ in 0..400 {
+            world.run(1);
+            assert_ne!(Edit::of(world.group().stable), Unready);
+        }
+    }
 }
 
 #[test]

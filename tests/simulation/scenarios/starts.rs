@@ -1,5 +1,7 @@
 //! Runs edits that a running program accepts, although no new program can start with them.
 
+use std::time::Duration;
+
 use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use kubesup_rollout::history::predecessors;
 use kubesup_rollout::{MaxUnavailable, Verdict};
@@ -444,6 +446,43 @@ fn new_pod_reloads_edit_that_is_not_stable_yet_before_it_is_ready() {
         world.within(120, |it| Edit::of(it.group().stable) == ReloadOnly);
         assert_reported(&mut world, ReloadOnly);
     }
+}
+
+#[test]
+fn new_pod_reloads_promoted_edit_before_it_is_ready() {
+    for setup in [SETUP, LARGE] {
+        let probe = Duration::from_millis(100);
+        let mut world = World::new(Setup { probe, ..setup });
+        world.change(Change::Edit(ReloadOnly));
+        world.within(30, |it| it.group().canary.is_some());
+        world.change(Change::Promote);
+        world.within(60, |it| it.all_run(ReloadOnly));
+        assert_eq!(Edit::of(world.group().stable), Old);
+        let index = world.pods.len();
+        world.change(Change::Delete(0));
+        world.within(30, |it| it.pods.get(index).is_some_and(Pod::is_available));
+        assert_eq!(world.pods[index].loaded(), Some(ReloadOnly));
+    }
+}
+
+#[test]
+fn new_leader_reloads_edit_that_is_not_stable_yet_before_it_is_ready() {
+    let mut world = World::new(Setup {
+        has_leader: true,
+        ..SETUP
+    });
+    world.change(Change::Edit(ReloadOnly));
+    world.within(120, |it| it.all_run(ReloadOnly));
+    // The new Pod acquires the Lease before its program starts.
+    let leader = world.leader().unwrap();
+    for index in (0..3).filter(|it| *it != leader) {
+        world.change(Change::Isolate(index));
+    }
+    world.change(Change::Delete(leader));
+    world.within(60, |it| it.pods.get(3).is_some_and(Pod::is_available));
+    assert_eq!(world.pods[3].loaded(), Some(ReloadOnly));
+    world.within(120, |it| Edit::of(it.group().stable) == ReloadOnly);
+    assert_eq!(world.leader(), Some(3));
 }
 
 #[test]

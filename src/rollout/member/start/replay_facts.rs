@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::replay::{Facts, Finding};
-use crate::advance::Pods;
 use crate::member::Member;
 use crate::member::peer_view::PeerView;
 use crate::member::state::{ContainerHistory, Readiness};
@@ -35,12 +34,15 @@ impl Member {
         };
         let was_replaying = self.replay.phase() == ReplayPhase::Replaying;
         let finding = self.replay.advance(&facts, now);
+        let is_own_edit =
+            (self.group()).is_some_and(|it| ![it.stable, it.target].contains(&revision));
+        let needs_window = is_own_edit && !self.is_seen_unready();
         if was_replaying
             && self.replay.phase() == ReplayPhase::Idle
             && let Some(attempt) = self.state.attempt_mut()
         {
             // The Pod can only now become ready with the attempted revision.
-            attempt.since = now;
+            (attempt.since, attempt.needs_window) = (now, needs_window);
         }
         if self.replay.phase() != ReplayPhase::Idle || self.history > ContainerHistory::New {
             self.inherited_start = None;
@@ -176,12 +178,15 @@ impl Member {
 
     /// Returns whether a starting container must reload the target that its peers are applying, instead of avoiding it.
     ///
-    /// A container that has worked fails the target instead. If no leader has tested the target, only a Pod with the
-    /// stable revision may be able to lead.
+    /// A container that has worked fails the target instead. A promoted target may work on no member.
     fn must_reload_target(&self, group: &Group) -> bool {
-        let may_harm_leader = (group.is_release || self.local.leader)
-            && group.lacks_leader(group.target, |id| self.roster.is_available(id));
-        self.history == ContainerHistory::New && group.stage == Stage::Proven && !may_harm_leader
+        let is_spreading = match group.stage {
+            Stage::Proven => true,
+            Stage::Promoted => (self.peer_view_in(group))
+                .any_available(|it| it.revision == group.target && it.outcome.has_worked()),
+            Stage::Canary | Stage::Repairing | Stage::Failed(_) => false,
+        };
+        self.history == ContainerHistory::New && is_spreading
     }
 
     /// See [`Grant::has_other_start`](crate::Grant::has_other_start).
