@@ -138,17 +138,40 @@ fn reverted_edit_does_not_become_stable() {
     }
 }
 
+/// Returns a group in which Pod 0 is still down, and has missed a good edit and a typo.
+fn after_missed_edits(setup: Setup) -> World {
+    let mut world = World::new(setup);
+    world.change(Change::Crash(0));
+    world.pods[0].starts_at = Some(world.now + secs(600));
+    world.change(Change::Edit(New));
+    world.within(400, |it| Edit::of(it.group().stable) == New);
+    world.change(Change::Edit(Typo));
+    world.within(120, |it| it.group().failure().is_some());
+    world
+}
+
 #[test]
 fn restarted_container_gets_stable_revision_that_it_has_missed() {
     for setup in [SETUP, LARGE] {
-        let mut world = World::new(setup);
-        world.change(Change::Crash(0));
-        world.pods[0].starts_at = Some(world.now + secs(600));
-        world.change(Change::Edit(New));
-        world.within(400, |it| Edit::of(it.group().stable) == New);
-        world.change(Change::Edit(Typo));
-        world.within(120, |it| it.group().failure().is_some());
+        let mut world = after_missed_edits(setup);
         world.within(600, |it| it.pods[0].is_available());
         assert_eq!(world.pods[0].loaded(), Some(New));
+    }
+}
+
+#[test]
+fn restarted_container_avoids_outdated_cache_if_stored_copy_is_damaged() {
+    for setup in [SETUP, LARGE] {
+        let mut world = after_missed_edits(setup);
+        for copy in world.stored_copies.values_mut() {
+            copy.truncate(copy.len() / 2);
+        }
+        world.log.starts.clear();
+        world.within(600, |it| !it.log.starts.is_empty());
+        world.run(60);
+        assert_eq!(serving(&world, New), setup.replicas - 1);
+        assert!(!world.log.starts.contains(&(0, Old)));
+        world.change(Change::Edit(Newer));
+        world.within(600, |it| serving(it, Newer) == setup.replicas);
     }
 }
