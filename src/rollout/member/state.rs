@@ -92,8 +92,8 @@ pub struct Attempt {
     pub milestone: PodMilestone,
     pub readiness: Readiness,
     pub readiness_since: Duration,
-    /// Whether the program counts as healthy only after a stability window. The Pod has become ready with an older
-    /// revision of a replay, and the group makes an own copy stable as soon as it seems to work.
+    /// Whether the attempt counts as ready only after a stability window, because the Pod has become ready with an
+    /// older revision of a replay. The group would otherwise make this member's copy stable without a test.
     pub needs_window: bool,
 }
 
