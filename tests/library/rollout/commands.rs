@@ -1,6 +1,7 @@
 //! Tests `kubesup rollout status`, `retry` and `promote`.
 
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::{Child, Command};
 
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
@@ -80,6 +81,25 @@ impl Drop for Waiting {
 }
 
 impl Waiting {
+    /// Starts the command, and collects its standard output and standard error together.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the command is a child of the test, not of kubesup"
+    )]
+    fn start(group: &Group, kubeconfig: &Path) -> Waiting {
+        let (reader, writer) = std::io::pipe().expect("a pipe");
+        let child = Command::new(binary())
+            .args(["rollout", "status", "--wait", "deployment/demo"])
+            .args(["-n", &group.namespace.name, "--kubeconfig"])
+            .arg(kubeconfig)
+            .stderr(writer.try_clone().expect("a pipe"))
+            .stdout(writer)
+            .spawn()
+            .expect("kubesup");
+        let output = PipeReader::collect(reader);
+        Waiting { child, output }
+    }
+
     fn expect(&self, text: &str) {
         wait_until(text, || self.output.text(), |output| output.contains(text));
     }
@@ -87,31 +107,13 @@ impl Waiting {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the command is a child of the test, not of kubesup"
-)]
 fn wait_prints_each_step_and_survives_outage() {
     let group = Group::new();
     let proxy = TcpProxy::to(group.namespace.server);
     group.edit("new");
     proxy.close();
-    let mut child = Command::new(binary())
-        .args([
-            "rollout",
-            "status",
-            "--wait",
-            "deployment/demo",
-            "-n",
-            &group.namespace.name,
-            "--kubeconfig",
-        ])
-        .arg(proxy.kubeconfig(&group.namespace.server.kubeconfig(User::Kubesup)))
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("kubesup");
-    let output = PipeReader::collect(child.stdout.take().expect("a pipe"));
-    let mut waiting = Waiting { child, output };
+    let kubeconfig = proxy.kubeconfig(&group.namespace.server.kubeconfig(User::Kubesup));
+    let mut waiting = Waiting::start(&group, &kubeconfig);
     let new = revision("new");
     waiting.expect("warning: cannot read Deployment");
     proxy.open();
@@ -150,6 +152,35 @@ fn wait_prints_each_step_and_survives_outage() {
     let output = waiting.output.text();
     let lines: Vec<_> = output.lines().collect();
     assert!(lines.windows(2).all(|pair| pair[0] != pair[1]), "{output}");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_reports_rollback_that_ends_soon_after_failure() {
+    let group = Group::new();
+    group.edit("new");
+    group.store(Record {
+        stage: failed().stage,
+        ..record("old", "new", &[OLD, OLD, UPDATING])
+    });
+    let mut waiting = Waiting::start(&group, &group.namespace.server.kubeconfig(User::Kubesup));
+    waiting.expect("waiting for the rollback");
+    group.store(failed());
+    waiting.expect("All 3 Pods run the previous configuration");
+    assert_eq!(waiting.child.wait().expect("a status").code(), Some(1));
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn timeout_during_rollback_still_reports_failure() {
+    let group = Group::new();
+    group.edit("new");
+    group.store(Record {
+        stage: failed().stage,
+        ..record("old", "new", &[OLD, OLD, UPDATING])
+    });
+    let outcome = group.run(&["status", "--wait", "--timeout", "4s"]);
+    assert_outcome(&outcome, 1, "failed on demo-2 and is being rolled back");
 }
 
 #[test]

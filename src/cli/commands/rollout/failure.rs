@@ -249,6 +249,19 @@ fn running(returned: usize, all: usize) -> String {
     }
 }
 
+/// Returns whether the member has completed its rollback. It can also have an earlier edit that never became stable.
+fn has_returned(row: Row, group: &Group) -> bool {
+    row.is_fallback && row.revision != group.target && row.slot.is_none()
+}
+
+/// Returns whether the latest revision has failed, and a member has not completed its rollback.
+pub(super) fn is_rolling_back(report: &Report) -> bool {
+    let mut rows = report.summary.members.iter().filter_map(|it| it.row);
+    report.verdict() == Verdict::Failed
+        && (report.summary.group.as_ref())
+            .is_some_and(|group| rows.any(|row| !has_returned(row, group)))
+}
+
 fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let group = report.summary.group.as_ref()?;
     let failure = group.failure()?;
@@ -263,14 +276,10 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
     }
     let pod = &failure.pod;
     let members = &report.summary.members;
-    let rows = || members.iter().filter_map(|member| member.row);
-    // A member can also have an earlier edit that never became stable.
-    let has_returned =
-        |row: &Row| row.is_fallback && row.revision != group.target && row.slot.is_none();
-    let outcome = if rows().all(|row| has_returned(&row)) {
-        "was rolled back"
-    } else {
+    let outcome = if is_rolling_back(report) {
         "is being rolled back"
+    } else {
+        "was rolled back"
     };
     let changes = report.changed_keys();
     let edited = edited(changes.as_deref(), group);
@@ -294,7 +303,10 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         };
         lines.push(format!("{change} failed on {pod}: {reason}."));
     }
-    let returned: Vec<_> = rows().filter(has_returned).map(|it| it.revision).collect();
+    let returned: Vec<_> = (members.iter().filter_map(|member| member.row))
+        .filter(|row| has_returned(*row, group))
+        .map(|row| row.revision)
+        .collect();
     let differs = returned.iter().any(|it| Some(it) != returned.first());
     let running = if differs {
         let count = returned.iter().filter(|it| **it == group.stable).count();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kubesup_cluster::rollout::ErrorKind;
-use kubesup_rollout::{ConfigMapRevisionId, Problem, RolloutPhase};
+use kubesup_rollout::{ConfigMapRevisionId, Problem, RolloutPhase, Verdict};
 use kubesup_settings::printable;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -20,6 +20,11 @@ use crate::commands::failure::{EXIT_FAILURE, Failure};
 ///
 /// A tool that runs at the same time can apply the workload shortly after its ConfigMaps.
 const MIN_OBSERVATION: Duration = Duration::from_secs(2);
+
+/// How long `kubesup rollout status --wait` waits for the rollback of a failed edit, before it reports the failure.
+///
+/// A member records the failure first, and completes a rollback by reload within a second or two.
+const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The exit status of `kubesup rollout status --wait` if the rollout is unconfirmed.
 pub(super) const EXIT_UNCONFIRMED: i32 = 3;
@@ -46,6 +51,13 @@ pub(super) async fn wait(
             report?
         }
     };
+    if failure::is_rolling_back(&report) {
+        print_text("the edit has failed; waiting for the rollback")?;
+        let left = timeout.map_or(Duration::MAX, |it| it.saturating_sub(started.elapsed()));
+        let following = Box::pin(follow_rollback(group, &mut report));
+        // The failure is the result, whether or not the rollback ends in time.
+        let _is_slow = tokio::time::timeout(left.min(ROLLBACK_TIMEOUT), following).await;
+    }
     let mut message = failure::stalled(&report);
     if message.is_none() {
         Box::pin(group.add_details(&mut report)).await;
@@ -153,6 +165,21 @@ async fn poll(
                 report.details.unready = None;
                 return Ok(report);
             }
+        }
+    }
+}
+
+/// Updates the report of a failed edit until its rollback has ended. Keeps the report if the next one has another result.
+async fn follow_rollback(group: &SelectedGroup<'_>, report: &mut Report) {
+    while failure::is_rolling_back(report) {
+        sleep(report.poll_interval()).await;
+        match Box::pin(group.report()).await {
+            Ok(next)
+                if next.latest.id() == report.latest.id() && next.verdict() == Verdict::Failed =>
+            {
+                *report = next;
+            }
+            Ok(_) | Err(_) => return,
         }
     }
 }
