@@ -82,10 +82,6 @@ impl Drop for Waiting {
 
 impl Waiting {
     /// Starts the command, and collects its standard output and standard error together.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the command is a child of the test, not of kubesup"
-    )]
     fn start(group: &Group, kubeconfig: &Path) -> Waiting {
         let (reader, writer) = std::io::pipe().expect("a pipe");
         let child = Command::new(binary())
@@ -98,6 +94,14 @@ impl Waiting {
             .expect("kubesup");
         let output = PipeReader::collect(reader);
         Waiting { child, output }
+    }
+
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the command is a child of the test, not of kubesup"
+    )]
+    fn exit_code(&mut self) -> Option<i32> {
+        self.child.wait().expect("a status").code()
     }
 
     fn expect(&self, text: &str) {
@@ -148,7 +152,7 @@ fn wait_prints_each_step_and_survives_outage() {
     );
     group.updated(3, 3);
     waiting.expect(&format!("revision {new} successfully rolled out\n"));
-    assert_eq!(waiting.child.wait().expect("a status").code(), Some(0));
+    assert_eq!(waiting.exit_code(), Some(0));
     let output = waiting.output.text();
     let lines: Vec<_> = output.lines().collect();
     assert!(lines.windows(2).all(|pair| pair[0] != pair[1]), "{output}");
@@ -167,7 +171,7 @@ fn wait_reports_rollback_that_ends_soon_after_failure() {
     waiting.expect("waiting for the rollback");
     group.store(failed());
     waiting.expect("All 3 Pods run the previous configuration");
-    assert_eq!(waiting.child.wait().expect("a status").code(), Some(1));
+    assert_eq!(waiting.exit_code(), Some(1));
 }
 
 #[test]
