@@ -6,6 +6,7 @@
 #     [--label NAME=VALUE] [--stop-signal NAME]
 #
 # FILE may be a directory. Prints the manifest digest, which identifies the image in a registry.
+# OCI_GZIP_LEVEL overrides the compression of the layer (default: 9). Level 1 is ten times as fast.
 set -euo pipefail
 export LC_ALL=C
 umask 022
@@ -56,7 +57,7 @@ json() { # Prints the argument as a JSON string.
 
 "${pack[@]}" -C "$root" -cf "$work/layer.tar" .
 diff=$(sha256sum "$work/layer.tar" | cut -d' ' -f1)
-read -r layer layer_size < <(gzip -n -9 <"$work/layer.tar" | blob)
+read -r layer layer_size < <(gzip -n "-${OCI_GZIP_LEVEL:-9}" <"$work/layer.tar" | blob)
 variables=
 for variable in PATH=/usr/sbin:/usr/bin:/sbin:/bin ${environment[@]+"${environment[@]}"}; do
   variables+=${variables:+,}$(json "$variable")

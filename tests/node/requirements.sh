@@ -97,9 +97,9 @@ provide_release() {
   fi
   export NODE_KUBESUP=$images/.local/bin/kubesup
   [ ! -e "$NODE_KUBESUP" ] || return 0
-  "$root/release/images.sh" "$binaries" "$images"
+  OCI_GZIP_LEVEL=1 "$root/release/images.sh" "$binaries" "$images"
   # Install kubesup from the files of a release, as in docs/how-to/install.md. The tests expect the default image name.
-  REGISTRY='' REPOSITORY='' "$root/release/make.sh" --no-sbom "$binaries" "$artifacts"
+  OCI_GZIP_LEVEL=1 REGISTRY='' REPOSITORY='' "$root/release/make.sh" --no-sbom "$binaries" "$artifacts"
   cp "$artifacts"/kubesup-*.oci.tar "$images/kubesup.tar"
   # Run the page's commands that install the binary, in a temporary home directory.
   sed -n -E "s/amd64/$(dpkg --print-architecture)/g; s/^ +((tar|install|ln) -.*)/\1/p" "$root/docs/how-to/install.md" |

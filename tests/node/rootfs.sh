@@ -31,6 +31,6 @@ if [ ! -e "$archive" ]; then
     parts+=(--env PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin)
   fi
   for part in "$work"/root/*; do parts+=("$(basename "$part")=$part"); done
-  "$here/../../release/oci-archive.sh" "$archive" "docker.io/library/$name:node" "$(dpkg --print-architecture)" "$entrypoint" --stop-signal "$stop" "${parts[@]}" >&2
+  OCI_GZIP_LEVEL=1 "$here/../../release/oci-archive.sh" "$archive" "docker.io/library/$name:node" "$(dpkg --print-architecture)" "$entrypoint" --stop-signal "$stop" "${parts[@]}" >&2
 fi
 echo "$archive"

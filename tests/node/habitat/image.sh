@@ -57,5 +57,5 @@ cp -r --no-preserve=mode "$here/$name" "$package"
 
 parts=()
 for part in "$image"/*; do parts+=("$(basename "$part")=$part"); done
-"$release/oci-archive.sh" "$archive" "docker.io/acme/$name:node" "$(dpkg --print-architecture)" /bin/sh --user 0 "${parts[@]}" >/dev/null
+OCI_GZIP_LEVEL=1 "$release/oci-archive.sh" "$archive" "docker.io/acme/$name:node" "$(dpkg --print-architecture)" /bin/sh --user 0 "${parts[@]}" >/dev/null
 echo "$archive"
