@@ -34,6 +34,13 @@ fn failed() -> Record {
     }
 }
 
+fn failed_with(rows: &[(&str, Option<Slot>)]) -> Record {
+    Record {
+        stage: failed().stage,
+        ..record("old", "new", rows)
+    }
+}
+
 impl Group {
     /// Runs `kubesup rollout` for the Service as from a workstation, with a member's permissions.
     pub(super) fn run(&self, arguments: &[&str]) -> Outcome {
@@ -163,10 +170,7 @@ fn wait_prints_each_step_and_survives_outage() {
 fn wait_reports_rollback_that_ends_soon_after_failure() {
     let group = Group::new();
     group.edit("new");
-    group.store(Record {
-        stage: failed().stage,
-        ..record("old", "new", &[OLD, OLD, UPDATING])
-    });
+    group.store(failed_with(&[OLD, OLD, UPDATING]));
     let mut waiting = Waiting::start(&group, &group.namespace.server.kubeconfig(User::Kubesup));
     waiting.expect("waiting for the rollback");
     group.store(failed());
@@ -179,12 +183,22 @@ fn wait_reports_rollback_that_ends_soon_after_failure() {
 fn timeout_during_rollback_still_reports_failure() {
     let group = Group::new();
     group.edit("new");
-    group.store(Record {
-        stage: failed().stage,
-        ..record("old", "new", &[OLD, OLD, UPDATING])
-    });
+    group.store(failed_with(&[OLD, OLD, UPDATING]));
     let outcome = group.run(&["status", "--wait", "--timeout", "4s"]);
     assert_outcome(&outcome, 1, "failed on demo-2 and is being rolled back");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn wait_announces_no_rollback_for_disputed_failure() {
+    let group = Group::new();
+    group.edit("new");
+    let mut record = failed_with(&[NEW; 3]);
+    (record.rows.values_mut()).for_each(|row| row.disputes_failure = true);
+    group.store(record);
+    let outcome = group.run(&["status", "--wait"]);
+    assert_outcome(&outcome, 1, "may have forged the state");
+    assert!(!outcome.stdout.contains("rollback"), "{outcome:?}");
 }
 
 #[test]

@@ -254,12 +254,14 @@ fn has_returned(row: Row, group: &Group) -> bool {
     row.is_fallback && row.revision != group.target && row.slot.is_none()
 }
 
-/// Returns whether the latest revision has failed, and a member has not completed its rollback.
+/// Returns whether the latest revision has failed, and a member has not completed its rollback. No rollback follows a
+/// disputed failure.
 pub(super) fn is_rolling_back(report: &Report) -> bool {
     let mut rows = report.summary.members.iter().filter_map(|it| it.row);
     report.verdict() == Verdict::Failed
-        && (report.summary.group.as_ref())
-            .is_some_and(|group| rows.any(|row| !has_returned(row, group)))
+        && (report.summary.group.as_ref()).is_some_and(|group| {
+            !group.is_failure_disputed() && rows.any(|row| !has_returned(row, group))
+        })
 }
 
 fn failed_edit(report: &Report) -> Option<Vec<String>> {
