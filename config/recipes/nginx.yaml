@@ -1,0 +1,32 @@
+title: nginx
+summary: It reloads, and finishes the requests in progress.
+images: [nginx, nginxinc/nginx-unprivileged, nginx/nginx-unprivileged]
+files:
+  nginx.conf: /etc/nginx/nginx.conf
+  "*.conf": /etc/nginx/conf.d/
+chart-command: [/docker-entrypoint.sh, nginx, -c, "{{file}}", -g, daemon off;]
+health-check: http://pod-ip:{{port}}/
+check: nginx -t -c {{file}}
+reconfigure: signal:HUP
+# nginx logs a URL's path without escaping it, so a client could forge a line for a confirmation or an error.
+reconfigure-confirm: workers
+# A line can have several directives, so the rules match single directives and parameters.
+restart-if-changed: |
+  ignore: [ \t]#[^"'\n]*$
+  ignore: \b(return|add_header)[ \t]("([^"\\\n]|\\.)*"|'([^'\\\n]|\\.)*'|[^;"'\n])*;
+  text: \b(?<name>daemon|master_process|quic_bpf)["']?\s+["']?(?i:on|off)\b
+  text: \b(?<name>lock_file|ssl_engine|perl_modules|perl_require)["']?\s[^;{}]*;
+  text: \b(?<name>ipv6only|rcvbuf|sndbuf|fastopen|so_keepalive|setfib)=[^\s;]*
+stop-signal: QUIT
+example: {image: nginx, file: default.conf}
+tested-version: "1.31"
+reload-cost: No request fails. The old workers close their idle keep-alive connections.
+notes: |
+  On `SIGHUP`, nginx starts new workers, which confirm the reload. The old workers keep serving their downloads and
+  WebSockets, and keep their memory until those end. To limit that time, set `worker_shutdown_timeout` at the top level
+  of `nginx.conf`.
+
+  nginx refuses a reload that changes the key of a `limit_req_zone` or `limit_conn_zone`, or the path or `levels` of a
+  cache. Give the zone a new name in the same edit.
+
+  The image expands the files in `/etc/nginx/templates` only at startup, so do not put a live file there.
