@@ -1,0 +1,32 @@
+title: PostgreSQL
+summary: kubesup checks each edit, and then restarts PostgreSQL.
+images: [postgres]
+files:
+  postgresql.conf: /etc/postgresql/postgresql.conf
+  "*": /etc/postgresql/
+kind: statefulset
+replicas: 1
+ports: [5432]
+storage: 1Gi
+env:
+  # This is in the VOLUME of versions 17 and 18, but not at its root, where lost+found would stop initdb.
+  PGDATA: /var/lib/postgresql/data/pgdata
+  POSTGRES_PASSWORD_FILE: /etc/secrets/password
+command: [docker-entrypoint.sh, postgres, -c, "config_file={{file}}"]
+health-check: exec:pg_isready -h 127.0.0.1 -p {{port}}
+# This parses the whole file. With -D /, it also works before the data directory exists.
+check: postgres -C port -D / -c config_file={{file}}
+reconfigure: restart
+# SIGTERM would wait until every client has disconnected.
+stop-signal: INT
+required-lines: |
+  listen_addresses = '*'
+example: {image: "postgres:17", file: postgresql.conf}
+tested-version: "15"
+reload-cost: Each edit closes all connections.
+notes: |
+  Before you deploy the project, [add the superuser's password](#add-a-password) as the file `password`.
+
+  A reload would skip common settings, such as `shared_buffers` and `max_connections`, so each edit restarts PostgreSQL.
+  The check rejects a typo first, and the database keeps running. If PostgreSQL cannot start with a valid file, kubesup
+  restores the previous file.

@@ -1,0 +1,35 @@
+title: Squid
+summary: It reloads, and keeps its cache and its connections.
+images: [ubuntu/squid]
+files:
+  squid.conf: /etc/squid/squid.conf
+  "*": /etc/squid/
+user: "13:13"
+ports: [3128]
+storage: none
+# The image's entrypoint does not pass signals to Squid. The first command creates the directories of a cache_dir.
+command: [sh, -c, 'squid -N -z -f "$0" && exec squid -N -d 1 -f "$0"', "{{file}}"]
+health-check: tcp://pod-ip:{{port}}
+check: squid -k parse -f {{file}}
+reconfigure: signal:HUP
+reconfigure-confirm: 'line:^\d{4}/\d\d/\d\d [\d:.]+( kid\d+)?\| Accepting [\w -]+ connections at '
+reconfigure-error: '^\d{4}/\d\d/\d\d [\d:.]+( kid\d+)?\| (FATAL: |(ERROR: )?(\S+ )?Cannot bind socket FD )'
+restart-if-changed: |
+  files: {{name}}, *.conf
+  ignore: [ \t]+#.*
+  settings: workers, max_filedescriptors, max_filedesc, chroot, coredump_dir, pid_filename, cache_effective_user, cache_effective_group, loadable_modules, unlinkd_program, diskd_program, netdb_filename
+  settings: cache_dir, cache_mem, cache_swap_state, cache_swap_log, cache_replacement_policy, memory_replacement_policy, memory_cache_shared, shared_memory_locking, shared_transient_entries_limit, collapsed_forwarding_shared_entries_limit, store_dir_select_algorithm, store_avg_object_size, store_objects_per_bucket, digest_*
+  settings: https_port, ssl_engine, sslproxy_session_cache_size, include, if, else, endif
+  text: ^(?<name>auth_param)[ \t]+\w+[ \t]+program\b
+required-lines: |
+  http_port 3128
+  pid_filename none
+  cache_log /dev/null
+  access_log stdio:/dev/stdout
+  shutdown_lifetime 5 seconds
+example: {image: ubuntu/squid, file: squid.conf}
+tested-version: "5.7"
+reload-cost: Squid closes its port during a reload, and refuses new connections in that time.
+notes: |
+  Squid always waits for the whole `shutdown_lifetime` before it exits, and then aborts the remaining requests. Keep that
+  time below the Pod's grace period. Squid runs as a single process, so `workers` has no effect.

@@ -1,0 +1,40 @@
+title: Unbound
+summary: It reloads, and keeps its cache.
+images: [klutchell/unbound]
+files:
+  unbound.conf: /etc/unbound/unbound.conf
+  "*": /etc/unbound/
+ports: [53, 53/udp]
+command: [unbound, -d, -c, "{{file}}"]
+health-check: exec:drill -p {{port}} localhost @127.0.0.1
+check: unbound-checkconf {{file}}
+reconfigure: exec:unbound-control -c {{file}} reload_keep_cache
+# unbound-control succeeds before Unbound reads the file.
+reconfigure-confirm: 'line:^(\[\d+\]|\w{3} [ \d]\d [\d:]{8}|\d{4}-\S+) [^\s\[]+\[\d+:[0-9a-f]+\] info: start of service \(unbound '
+reconfigure-error: '^(\S+:\d+: error: |(\[\d+\]|\w{3} [ \d]\d [\d:]{8}|\d{4}-\S+) [^\s\[]+\[\d+:[0-9a-f]+\] (fatal error: |warning: Continuing with default config))'
+# These are text rules, because a line can have several settings, and a value can be on the next line.
+restart-if-changed: |
+  ignore: [ \t]+#.*
+  text: (^|[ \t])(?<name>username|chroot|directory|pidfile|do-daemonize|use-systemd|use-syslog|logfile|num-threads|module-config|python-script|dynlib-file|name-v[46]|include|include-toplevel):\s*.*
+  text: (^|[ \t])(?<name>port|interface[a-z-]*|ip-(address|transparent|freebind|dscp)|so-[a-z]+|do-(ip4|ip6|udp|tcp)|incoming-num-tcp|sock-queue-timeout|tcp-mss|proxy-protocol-port|wait-limit(-cookie)?-netblock):\s*.*
+  text: (^|[ \t])(?<name>(tls|ssl)-(port|service-key|service-pem|cert-bundle|system-cert|win-cert|ciphers|ciphersuites|protocols|use-sni|session-ticket-keys|additional-ports?)|additional-(tls|ssl)-port|(https|quic)-port|http-(nodelay|notls-downstream)|dnscrypt-[a-z-]+):\s*.*
+  text: (^|[ \t])(?<name>control-(enable|interface|port|use-cert)|server-(key|cert)-file|rpz|rpz-[a-z-]+|tags|primary|master|url):\s*.*
+required-lines: |
+  server:
+    interface: 0.0.0.0
+    chroot: ""
+    logfile: ""
+  remote-control:
+    control-enable: yes
+    control-interface: /var/unbound/control.sock
+example: {image: klutchell/unbound, file: unbound.conf}
+tested-version: 1.17.1
+reload-cost: A reload closes open TCP connections.
+notes: |
+  Also add an `access-control` line for your clients. To run one resolver on each node, see
+  [Run a node agent](../how-to/run-a-node-agent.md).
+
+  The reload needs Unbound 1.17.1 or later. It keeps the cache unless you change the size of a cache, so a new forwarder
+  affects a cached name only after its TTL. Unbound reloads a renewed TLS certificate only since version 1.25.
+
+  The health check does not depend on another DNS server, so it does not notice a wrong forwarder.
