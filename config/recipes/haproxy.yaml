@@ -1,0 +1,29 @@
+title: HAProxy
+summary: It reloads, and finishes the requests in progress.
+images: [haproxy, haproxytech/haproxy-alpine, haproxytech/haproxy-debian, haproxytech/haproxy-ubuntu]
+files:
+  haproxy.cfg: /usr/local/etc/haproxy/haproxy.cfg
+  "*": /usr/local/etc/haproxy/
+ports: [8080]
+chart-command: [haproxy, -W, -db, -f, "{{file}}"]
+health-check: http://pod-ip:{{port}}/
+check: haproxy -c -f {{file}}
+reconfigure: signal:USR2
+reconfigure-confirm: 'line:^\[NOTICE\] +\(\d+\) : Loading success\.$'
+# Not every alert is a failed reload: HAProxy also uses that level for a backend without servers.
+reconfigure-error: '^\[(ALERT|WARNING)\] +\(\d+\) : (config : parsing \[[^"]*|Binding \[[^"]*: cannot bind [^"]*|Loading failure!|Failed to load worker[^"]*)$'
+# The new worker inherits the sockets with their options, and before 3.1 the environment. Without `backlog`, the
+# `maxconn` of a frontend or of `global` is the socket's backlog.
+restart-if-changed: |
+  files: {{name}}, *.cfg
+  ignore: [ \t]*#([^"\n]|"[^"\n]*")*$
+  settings: backlog, maxconn, unix-bind, noreuseport, quiet, daemon, master-worker
+  settings: setenv, presetenv, unsetenv, resetenv
+  text: ^(bind|stats[ \t]+socket)[ \t].*[ \t](?<name>backlog|maxconn|mode|user|group|uid|gid|cc|tcp-md5sig)[ \t]+\S+
+stop-signal: USR1
+example: {image: haproxy, file: haproxy.cfg}
+tested-version: "2.6"
+reload-cost: No request fails.
+notes: |
+  On `SIGUSR2`, HAProxy starts a new worker, and the old worker keeps its sessions and its memory until they end. To
+  limit that time, set `hard-stop-after`.
