@@ -48,6 +48,10 @@ PACKAGES = {
     "ruff": ("ruff", "0.16.9"),
     "shellcheck": ("shellcheck", "0.11.0"),
     "skopeo": ("skopeo", "1.22.0"),
+    "caddy": ("caddy", "2.11.2"),
+    "mosquitto": ("mosquitto", "2.0.20"),
+    "nginx": ("nginx", "1.31.1"),
+    "postgres": ("postgresql", "18.6"),
     "traefik": ("traefik", "3.7.1"),
 }
 CONDA_CLIENT = "py-rattler==0.30.2"
@@ -133,7 +137,7 @@ def from_conda(program: str) -> Path | None:
         run([python, "-B", HERE / "conda.py", directory, cache() / "repodata", *specifications], NETWORK_FIX)
 
     try:
-        parent = f"{machine}-conda-linux-gnu" if program == "sysroot" else "bin"
+        parent = {"sysroot": f"{machine}-conda-linux-gnu", "mosquitto": "sbin", "nginx": "sbin"}.get(program, "bin")
         return cached(f"{package}-{version}-{machine}", create) / parent / program.partition("@")[0]
     except InstallError as error:
         if error.status != NO_PACKAGE:
@@ -157,14 +161,14 @@ def from_go(package: str, version: str) -> Path:
 def from_source(program: str) -> Path:
     """Compiles a program, and returns its path."""
     version = PACKAGES[program][1]
-    if program in ("cosign", "gh", "helm@4", "ruff", "rustc@macos", "shellcheck", "skopeo", "sysroot", "traefik"):
-        raise InstallError("conda-forge has no package for this platform; use amd64 or arm64")
     if program == "actionlint":
         return from_go("github.com/rhysd/actionlint/cmd/actionlint", version)
     if program in ("cargo-deny", "lychee", "mdbook"):
         command = [HERE / "cargo-install.sh", program, version]
-    else:
+    elif program in (*COMPONENTS, "etcd", "helm", "kubectl"):
         command = [HERE / "kubernetes/build.sh", program]
+    else:
+        raise InstallError("conda-forge has no package for this platform; use amd64 or arm64")
     result = subprocess.run(command, stdout=subprocess.PIPE, text=True)
     if result.returncode != 0:
         # The script has printed the cause.

@@ -10,8 +10,8 @@ set -euo pipefail
 programs=("$@")
 [ ${#programs[@]} -gt 0 ] || programs=(
   redis-server redis-cli redis-check-rdb nginx haproxy prometheus promtool ip tini named dig postgres initdb psql
-  apache2 pgbouncer php-fpm caddy nats-server prometheus-blackbox-exporter
-  mosquitto unbound unbound-checkconf unbound-control drill varnishd varnishadm varnishreload
+  apache2 pgbouncer php-fpm nats-server prometheus-blackbox-exporter
+  unbound unbound-checkconf unbound-control drill varnishd varnishadm varnishreload squid ss openssl
 )
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
@@ -20,15 +20,16 @@ packages_of() { # PROGRAM
   case $1 in
     redis-server) echo redis-server ;;
     redis-cli | redis-check-rdb) echo redis-tools ;;
-    nginx | haproxy | prometheus | prometheus-blackbox-exporter | pgbouncer | caddy | nats-server | tini | dumb-init) echo "$1" ;;
+    nginx | haproxy | prometheus | prometheus-blackbox-exporter | pgbouncer | nats-server | tini | dumb-init) echo "$1" ;;
     promtool) echo "prometheus $(apt-cache pkgnames promtool)" ;; # Newer releases have a separate package.
-    mosquitto | skopeo | docker-registry | podman | conmon) echo "$1" ;;
+    openssl | skopeo | docker-registry | podman | conmon) echo "$1" ;;
     drill) echo ldnsutils ;;
+    squid) echo squid squid-common squid-langpack ;;
     unbound | unbound-checkconf | unbound-control) echo unbound ;;
     varnishd | varnishadm | varnishreload) echo varnish ;;
     apache2) echo apache2-bin ;;
     php-fpm) apt-cache depends php-fpm | grep -oE 'php[0-9.]+-fpm$' ;;
-    ip) echo iproute2 ;;
+    ip | ss) echo iproute2 ;;
     named) echo bind9 bind9-libs ;;
     dig) echo bind9-dnsutils bind9-libs ;;
     postgres | initdb) apt-cache depends postgresql | grep -oE 'postgresql-[0-9]+$' ;;
