@@ -8,8 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use kubesup_settings::EnvironmentDigest;
-use kubesup_settings::{Files, Hook};
+use kubesup_settings::{EnvironmentDigest, Files, Hook, StartupChange, StartupLines};
 
 use crate::ReconfigureKind;
 use crate::status::TerminationReason;
@@ -27,6 +26,8 @@ pub struct LoadedFiles {
     files: Option<Files>,
     /// The environment that the program started with.
     environment: EnvironmentDigest,
+    /// The lines of `restart-if-changed` that the program started with.
+    startup_lines: StartupLines,
     /// The files of which the program may have any version, because a reload failed or a write overlapped with a read.
     unknown: PathSet,
     /// Whether `reconfigure` must run even if no file changed.
@@ -38,10 +39,16 @@ pub struct LoadedFiles {
 
 impl LoadedFiles {
     /// Records that the program started with these files and this environment.
-    pub fn started(&mut self, delivered: &Files, environment: EnvironmentDigest) {
+    pub fn started(
+        &mut self,
+        delivered: &Files,
+        environment: EnvironmentDigest,
+        startup_lines: &StartupLines,
+    ) {
         *self = Self {
             files: Some(delivered.clone()),
             environment,
+            startup_lines: startup_lines.clone(),
             ..Self::default()
         };
     }
@@ -49,6 +56,25 @@ impl LoadedFiles {
     /// Returns the environment that the program started with.
     pub fn environment(&self) -> EnvironmentDigest {
         self.environment
+    }
+
+    /// Returns the setting of `restart-if-changed` because of which a reload cannot apply these files.
+    pub(crate) fn startup_change(
+        &self,
+        delivered: &Files,
+        lines: &StartupLines,
+    ) -> Option<StartupChange> {
+        self.files.as_ref()?;
+        self.startup_lines.change(lines).or_else(|| {
+            let setting = lines
+                .forbids_reload()
+                .or(self.startup_lines.forbids_reload())?;
+            let has_changes = self
+                .changed_kinds(delivered)
+                .into_iter()
+                .any(FileKind::is_data);
+            has_changes.then(|| setting.clone())
+        })
     }
 
     /// Records the `run` hook that the main process started from, which may be newer than the other files.
@@ -147,19 +173,21 @@ pub enum Action {
 
 /// Returns the action needed to apply these files and this environment.
 ///
-/// Added and removed files count as changes, and a changed environment requires a restart. Before the program first
-/// starts, the result is always `RenderOnly`.
+/// Added and removed files count as changes, and a changed environment or startup line requires a restart. Before the
+/// program first starts, the result is always `RenderOnly`.
 pub fn required_action(
     loaded: &LoadedFiles,
     delivered: &Files,
     environment: EnvironmentDigest,
+    startup_lines: &StartupLines,
     by: ReconfigureKind,
 ) -> Action {
     if loaded.files.is_none() {
         return Action::RenderOnly;
     }
     let changed = loaded.changed_kinds(delivered);
-    let needs_restart = changed.iter().any(|kind| kind.needs_restart(delivered, by));
+    let needs_restart = changed.iter().any(|kind| kind.needs_restart(delivered, by))
+        || loaded.startup_change(delivered, startup_lines).is_some();
     if changed.contains(&FileKind::Init) {
         Action::Restart(TerminationReason::InitHookUpdated)
     } else if changed.contains(&FileKind::Run) {
@@ -331,12 +359,22 @@ mod tests {
     /// Returns the action when the `reconfigure` hook, if present, applies changes.
     fn required_action(loaded: &LoadedFiles, delivered: &Files) -> Action {
         let none = EnvironmentDigest::default();
-        super::required_action(loaded, delivered, none, ReconfigureKind::Hook)
+        super::required_action(
+            loaded,
+            delivered,
+            none,
+            &StartupLines::default(),
+            ReconfigureKind::Hook,
+        )
     }
 
     fn started(delivered: &Files) -> LoadedFiles {
         let mut loaded = LoadedFiles::default();
-        loaded.started(delivered, EnvironmentDigest::default());
+        loaded.started(
+            delivered,
+            EnvironmentDigest::default(),
+            &StartupLines::default(),
+        );
         loaded
     }
 
@@ -437,6 +475,7 @@ mod tests {
                     &started(&before),
                     &delivered,
                     EnvironmentDigest::default(),
+                    &StartupLines::default(),
                     ReconfigureKind::Setting,
                 );
                 assert_eq!(action, expected, "{changes:?}");
@@ -510,7 +549,7 @@ mod tests {
         loaded.reloaded(Hook::Reconfigure, &old);
         assert_eq!(required_action(&loaded, &old), Action::None);
         loaded.require_reconfigure();
-        loaded.started(&old, EnvironmentDigest::default());
+        loaded.started(&old, EnvironmentDigest::default(), &StartupLines::default());
         assert_eq!(required_action(&loaded, &old), Action::None);
     }
 

@@ -8,7 +8,7 @@ use cleanup::Cleanup;
 use decisions::Decisions;
 use exit::JobExit;
 use kubesup_election::Progress;
-use kubesup_settings::{EnvironmentDigest, SignalTarget};
+use kubesup_settings::{EnvironmentDigest, SignalTarget, StartupLines};
 
 use super::health::HealthChecks;
 use super::reconfigure::ReloadState;
@@ -30,6 +30,8 @@ pub struct Lifecycle {
     changed_at: Duration,
     /// The environment for the next process.
     environment: EnvironmentDigest,
+    /// The parts of the delivered files that only a new process reads.
+    startup_lines: StartupLines,
     /// The files that the program has loaded.
     loaded: LoadedFiles,
     /// Whether actions run immediately, even during shutdown. Set from the delivery of the demoted files until
@@ -200,6 +202,7 @@ impl Lifecycle {
             delivered: None,
             changed_at: Duration::ZERO,
             environment: EnvironmentDigest::default(),
+            startup_lines: StartupLines::default(),
             loaded: LoadedFiles::default(),
             is_urgent: false,
             prefers_restart: false,
@@ -327,6 +330,7 @@ impl Lifecycle {
                 self.on_ended(job, end, now, &mut commands);
             }
             Event::Confirmed { since } => self.on_confirmed(since, now, &mut commands),
+            Event::Refused { since, line } => self.on_refused(since, line, now, &mut commands),
             Event::StartupObserved => self.on_startup_observed(now),
             Event::Drained(drained) => self.on_drained(drained, now, &mut commands),
             Event::Remaining(remaining) => self.on_remaining(remaining, now, &mut commands),
@@ -352,7 +356,8 @@ impl Lifecycle {
         }
         self.decide_render_only(commands);
         if let Some(delivered) = &self.delivered {
-            self.loaded.started(delivered, self.environment);
+            self.loaded
+                .started(delivered, self.environment, &self.startup_lines);
         }
         self.reconfigure = ReloadState::default();
         self.restart_due = None;

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kubesup_election::Progress;
-use kubesup_settings::{EnvironmentDigest, Files, Hook, RemainingProcesses, SignalTarget};
+use kubesup_settings::{
+    EnvironmentDigest, Files, Hook, RemainingProcesses, SignalTarget, StartupLines,
+};
 
 use crate::control::ControlRequest;
 use crate::decision::{ControlAck, DecisionId, DecisionRecord, DecisionUpdate};
@@ -83,6 +85,14 @@ pub enum Event {
         /// The time that the lifecycle specified, which identifies the change.
         since: Duration,
     },
+    /// The program has printed the line in `reconfigure-error`. The response to
+    /// [`Lifecycle::awaited_refusal`](crate::Lifecycle::awaited_refusal).
+    Refused {
+        /// The time that the lifecycle specified, which identifies the change.
+        since: Duration,
+        /// The first such line since then, which the service has sanitized and marked as private.
+        line: String,
+    },
     /// The program handles the reload signal, or its startup has matched `reconfigure-confirm`. The response to
     /// [`Lifecycle::awaited_startup`](crate::Lifecycle::awaited_startup).
     StartupObserved,
@@ -120,6 +130,8 @@ pub struct Delivery {
     pub files: Arc<Files>,
     /// The environment for the next process.
     pub environment: EnvironmentDigest,
+    /// The parts of the files that only a new process reads.
+    pub startup_lines: StartupLines,
     /// Whether a restart replaces a reload that reports no result, because the program may not be able to reload yet.
     pub prefers_restart: bool,
     /// Whether the `install` hook has already succeeded for this package.

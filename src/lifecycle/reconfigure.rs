@@ -32,6 +32,8 @@ pub(super) enum ReloadStep {
     Notifying,
     /// The hook or the method has succeeded, and the program must confirm the reload by this time.
     Confirming { until: Duration },
+    /// The reload has succeeded, unless the program prints the line in `reconfigure-error` before this time.
+    AwaitingError { until: Duration },
 }
 
 /// The reload state of one main process.
@@ -103,10 +105,10 @@ impl ReloadState {
         self.last.as_ref().is_some_and(|error| error.hook == hook)
     }
 
-    /// Returns whether the last reload failed because the program did not confirm it.
+    /// Returns whether the last reload failed because the program refused it.
     pub(super) fn was_refused(&self) -> bool {
         let last = self.last.as_ref();
-        last.is_some_and(ReloadError::is_confirmation_timeout)
+        last.is_some_and(ReloadError::is_refusal)
     }
 
     /// Resets the backoff after a new render.
@@ -144,12 +146,18 @@ pub enum ReloadFailure {
         /// How long kubesup waited.
         timeout: Duration,
     },
+    /// The program printed this line, which matches `reconfigure-error`.
+    Refused(String),
 }
 
 impl ReloadError {
-    /// Returns whether the program refused the reload, as far as `reconfigure-confirm` can determine.
-    pub fn is_confirmation_timeout(&self) -> bool {
-        matches!(self.failure, ReloadFailure::ConfirmationTimeout { .. })
+    /// Returns whether the program refused the reload, as far as `reconfigure-confirm` and `reconfigure-error` can
+    /// determine.
+    pub fn is_refusal(&self) -> bool {
+        matches!(
+            self.failure,
+            ReloadFailure::ConfirmationTimeout { .. } | ReloadFailure::Refused(_)
+        )
     }
 }
 
@@ -160,21 +168,27 @@ impl fmt::Display for ReloadError {
                 write!(f, "{} failed with status {code}", self.hook.subject())
             }
             ReloadFailure::NoProcess(cause) => write!(f, "{} failed: {cause}", self.hook.name()),
+            ReloadFailure::Refused(line) => write!(f, "the program refused the reload: {line}"),
             ReloadFailure::ConfirmationTimeout { expected, timeout } => {
                 write!(f, "the program did not confirm the reload: ")?;
                 match expected {
                     Confirmation::Workers => {
                         write!(f, "waited {timeout:?} for a new worker process")
                     }
-                    Confirmation::Output(text) => write!(
-                        f,
-                        "waited {timeout:?} for the output in reconfigure-confirm: {}",
-                        private::mark(&format!("{text:?}"))
-                    ),
+                    Confirmation::Output(text) => waited_for_output(f, *timeout, text),
+                    Confirmation::Line(pattern) => waited_for_output(f, *timeout, pattern.as_str()),
                 }
             }
         }
     }
+}
+
+fn waited_for_output(f: &mut fmt::Formatter<'_>, timeout: Duration, text: &str) -> fmt::Result {
+    let text = private::mark(&format!("\"{text}\""));
+    write!(
+        f,
+        "waited {timeout:?} for the output in reconfigure-confirm: {text}"
+    )
 }
 
 #[cfg(test)]

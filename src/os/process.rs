@@ -29,7 +29,7 @@ use std::io;
 pub use arg_max::size_error as no_room;
 pub use confine::{ConfineError, hide_directory};
 pub use descendants::{
-    CleanupSpec, CleanupStep, NextScan, ProcessCleanup, new_worker, signal_handler,
+    CleanupSpec, CleanupStep, NextScan, ProcessCleanup, new_worker, old_workers, signal_handler,
 };
 pub use format::{Format, Labels, StderrTo};
 pub use launch::launch;
@@ -39,7 +39,7 @@ pub use output::{Forwarding, OutputMode};
 pub use reaper::{GroupRole, Processes, Reaped};
 pub use signals::{Signal, Signals};
 pub use spawn::{Child, Copying, Exit, ProcessSpec, SpawnError, Stdin};
-pub use text_watch::TextWatch;
+pub use text_watch::{Occurrence, Occurrences, Sought, TextWatch};
 pub use users::Ids;
 
 /// Blocks `SIGCHLD` so that a `signalfd` can receive it, unblocks all other signals, and makes kubesup a subreaper if

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use kubesup_settings::paths::Paths;
-use kubesup_settings::{Bind, Files, Settings, Topology};
+use kubesup_settings::{Bind, Files, Settings, StartupLines, Topology};
 use kubesup_state::{ClusterState, DEFAULT_PORT};
 
 use crate::error::{ConfigErrorKind as Kind, ConfigErrors};
@@ -43,6 +43,8 @@ pub struct RenderedConfig {
     /// The files whose changes must reach the program: the rendered files, and the digests of the service files and
     /// the watched files. The watched files have absolute paths.
     pub tracked: Arc<Files>,
+    /// The parts of the rendered files and the service files that `restart-if-changed` selects.
+    pub startup_lines: StartupLines,
     /// The copies that have yet to pass the `check` hook, which tests the first one. Empty if the package has no such
     /// hook or staging was skipped.
     pub staged: Vec<StagedFiles>,
@@ -263,13 +265,14 @@ impl Renderer {
         for (path, digest) in state.watched.iter() {
             Arc::make_mut(&mut tracked).insert(path.clone(), digest.clone());
         }
-        Ok(RenderedConfig {
+        let mut config = RenderedConfig {
             package,
             service_config: layers.service_config(),
             values: Arc::new(Values::of(&layers)),
             secret_paths,
             cfg: layers.cfg,
             tracked,
+            startup_lines: StartupLines::default(),
             files,
             environment: Arc::new(environment.without(state.removed_variables())),
             staged: Vec::new(),
@@ -277,7 +280,9 @@ impl Renderer {
             warnings,
             blank_ports,
             blank_values: rendered.absent_cfg,
-        })
+        };
+        config.startup_lines = restarts::startup_lines(&config, state, settings);
+        Ok(config)
     }
 
     /// Returns the errors that [`Renderer::make`] finds before it renders. Works with an incomplete package.

@@ -1,10 +1,34 @@
 //! Determines which rendered files restart the program when they change.
 
-use kubesup_settings::{Hook, Reconfigure, Settings};
-use kubesup_state::{BoundLeader, ClusterState};
+use kubesup_settings::{Hook, Reconfigure, Settings, StartupLines};
+use kubesup_state::{BoundLeader, ClusterState, Sensitivity};
 
 use crate::package::Package;
+use crate::renderer::RenderedConfig;
 use crate::template::BindUse;
+
+/// Returns the parts of the files in `config/` and `files/` that `restart-if-changed` selects.
+pub(crate) fn startup_lines(
+    config: &RenderedConfig,
+    state: &ClusterState,
+    settings: &Settings,
+) -> StartupLines {
+    let Some(rules) = &settings.restart_if_changed else {
+        return StartupLines::default();
+    };
+    let has_secrets = config.has_secret_content(state);
+    let rendered = (config.files.iter()).filter_map(|(path, text)| {
+        Some((path.strip_prefix("config/")?, text.as_bytes(), has_secrets))
+    });
+    let service_files = state.inputs.files.iter().map(|(path, file)| {
+        (
+            path.as_str(),
+            &*file.content,
+            file.sensitivity != Sensitivity::Public,
+        )
+    });
+    rules.select_with_secrets(rendered.chain(service_files))
+}
 
 /// Returns whether a change to a file in `config/` restarts the program.
 pub fn for_config(package: &Package, settings: &Settings) -> bool {

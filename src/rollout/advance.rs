@@ -325,6 +325,7 @@ impl Group {
         self.record_replaced_target(latest);
         (self.target, self.is_release) = (latest, false);
         self.warnings.clear();
+        self.startup_change = None;
         self.begin();
         self.canary = canary;
         true

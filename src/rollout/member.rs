@@ -354,6 +354,7 @@ impl Member {
     pub fn may_restart(&self) -> bool {
         // The Pod is not ready during a replay.
         self.reported.wants_restart
+            && self.stops_only_pod().is_none()
             && (self.replay.phase() != ReplayPhase::Idle || self.permits(Need::Restart))
     }
 

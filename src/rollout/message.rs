@@ -100,6 +100,9 @@ pub struct Local {
     pub written: Option<ConfigMapRevision>,
     /// The likely cause of the previous container's exit, such as `it was OOM-killed`.
     pub exit_cause: Option<String>,
+    /// The number of workers from before a reload that were running at the last exit of the program or the container, if
+    /// memory may have caused that exit.
+    pub old_workers_at_exit: usize,
     /// The attempted revision, if the program started with it or confirmed its reload.
     pub applied: Option<ConfigMapRevisionId>,
     /// The revision that the running program has last loaded, with or without confirmation.
@@ -118,6 +121,8 @@ pub struct Local {
     pub check: CheckResult,
     /// The warnings about the keys of `written`. They are stored in a ConfigMap, so they must not contain private text.
     pub warnings: Vec<String>,
+    /// The last edit, and the name of the setting in `restart-if-changed` because of which it needs a restart.
+    pub startup_change: Option<(ConfigMapRevisionId, String)>,
     /// The sorted names of the Secrets, including optional ones.
     pub secret_names: Arc<[String]>,
     /// The latest Secrets, after the debounce period.

@@ -95,6 +95,9 @@ pub struct Group {
     /// One member's warnings about keys that have no effect with the target. Escape them before you print them.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// The setting and the file because of which the target needs a restart. Escape them before you print them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub startup_change: Option<String>,
     /// The members that have joined.
     #[serde(with = "grouped")]
     pub rows: BTreeMap<PodId, Row>,
@@ -164,6 +167,17 @@ pub struct Failure {
     pub reason: String,
     /// The kind of the failure.
     pub cause: Cause,
+    /// The number of workers from before a reload that were running when the container ran out of memory.
+    #[serde(default, rename = "oldWorkers", skip_serializing_if = "is_zero")]
+    pub old_workers: usize,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_zero(number: &usize) -> bool {
+    *number == 0
 }
 
 /// The error of a member with [`Load::Rejected`].

@@ -67,6 +67,9 @@ pub struct HandoverRecord {
     pub image: String,
     /// The facts for the next container's member.
     pub handover: Handover,
+    /// The number of workers from before the last reload that are still running.
+    #[serde(default)]
+    pub old_workers: usize,
 }
 
 /// The revisions of the previous container.

@@ -93,6 +93,8 @@ pub(crate) struct Configuration {
     last_start: LastStart,
     /// The ConfigMaps on disk, unless their write or a later write has changed a file or the environment.
     without_effect: Option<ConfigMapRevisionId>,
+    /// The last edit of the ConfigMaps, if it changes a setting that the program reads only at startup.
+    startup_change: Option<(ConfigMapRevisionId, kubesup_settings::StartupChange)>,
     /// The time before which the kubelet's verdict can describe the previous process.
     stale_probe_until: Option<Duration>,
     admission: Admission,
@@ -135,6 +137,7 @@ impl Configuration {
             loads: Loads::default(),
             last_start: LastStart::default(),
             without_effect: None,
+            startup_change: None,
             stale_probe_until: None,
             admission: Admission::default(),
             peer_reader: None,

@@ -50,6 +50,8 @@ pub struct RenderRecord {
     pub edits: Vec<Edited>,
     /// The files that were added, changed or removed, if the render was accepted.
     pub files: Vec<String>,
+    /// The setting because of which the files restart the program.
+    pub startup_change: Option<String>,
     /// The errors, if the render was rejected.
     pub rejections: Vec<String>,
     /// The last lines of the check's output, if the check rejected the render.

@@ -119,6 +119,8 @@ pub enum Input {
     Drifted(Vec<String>),
     /// The result of an [`Output::Run`] or an [`Output::Drain`].
     Lifecycle(Event),
+    /// This many workers from before the last reload are still running.
+    OldWorkers(usize),
     /// The `suitability` hook exited.
     SuitabilityResult {
         /// The exit event.

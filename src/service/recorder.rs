@@ -82,6 +82,8 @@ pub(super) struct RenderOutcome<'a> {
     pub(super) on_disk: &'a Files,
     /// Why the render was rejected.
     pub(super) error: Option<&'a UpdateError>,
+    /// The setting because of which the files restart the program.
+    pub(super) startup_change: Option<&'a kubesup_settings::StartupChange>,
     /// Whether the render reused the current inputs and package. It does not revert a rejected edit.
     pub(super) keeps_inputs: bool,
     /// Returns the last write to an object, given its part and its name in messages.
@@ -206,6 +208,7 @@ impl Recorder {
                 } else {
                     of_files(rendered.before, rendered.on_disk)
                 },
+                startup_change: rendered.startup_change.map(ToString::to_string),
                 rejections: rendered.error.map_or_default(UpdateError::lines),
                 check_output: rendered.error.map_or_default(UpdateError::check_output),
             },

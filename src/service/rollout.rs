@@ -107,6 +107,8 @@ pub(super) struct Rollout {
     rollback: Option<Rollback>,
     /// The record of the previous container.
     previous: Option<HandoverRecord>,
+    /// See [`Local::old_workers_at_exit`]. `None` until the program has exited in this container.
+    old_workers_at_exit: Option<usize>,
     status: Arc<RolloutStatus>,
     due: Option<Duration>,
 }
@@ -135,6 +137,11 @@ impl Rollout {
     pub(super) fn next_deadline(&self) -> Option<Duration> {
         let size_deadline = self.watch.as_ref().and_then(|it| it.size_deadline);
         self.due.into_iter().chain(size_deadline).min()
+    }
+
+    /// Records an exit of the program, with the number of old workers if the container ran out of memory.
+    pub(super) fn program_exited(&mut self, old_workers: usize) {
+        self.old_workers_at_exit = Some(old_workers);
     }
 
     /// Returns the facts for the member of the next container, if it needs any.
@@ -287,10 +294,13 @@ impl Rollout {
             }
             _ => None,
         };
-        let handover = match &self.previous {
-            Some(previous) if previous.image == configuration.image() => previous.handover,
-            _ => Handover::default(),
+        let (handover, old_workers) = match &self.previous {
+            Some(previous) if previous.image == configuration.image() => {
+                (previous.handover, previous.old_workers)
+            }
+            _ => (Handover::default(), 0),
         };
+        let exit = configuration::exit_cause(facts, handover.is_stopping);
         let scope = if self.has_joined {
             Scope::Group
         } else {
@@ -300,7 +310,11 @@ impl Rollout {
             }
         };
         self.local = Local {
-            exit_cause: configuration::exit_cause(facts, handover.is_stopping),
+            old_workers_at_exit: exit
+                .as_ref()
+                .filter(|it| it.may_be_memory)
+                .map_or(0, |_| old_workers),
+            exit_cause: exit.map(|it| it.text),
             ..Local::default()
         };
         let (stability_window, timeout) = configuration.verification_times(facts);
@@ -377,6 +391,9 @@ impl Rollout {
             latest: is_known.then(|| latest.config_maps.clone()),
             written: written.map(|it| it.config_maps.clone()),
             exit_cause: self.local.exit_cause.clone(),
+            old_workers_at_exit: self
+                .old_workers_at_exit
+                .unwrap_or(self.local.old_workers_at_exit),
             applied: configuration.applied(),
             loaded: configuration.loaded(),
             started_with: configuration.last_start().revision(),
@@ -386,6 +403,7 @@ impl Rollout {
             without_effect: configuration.without_effect(),
             check: configuration.check_result(),
             warnings: warnings.unwrap_or_default(),
+            startup_change: (configuration.startup_change()).map(|(id, it)| (*id, it.to_string())),
             secret_names: Arc::clone(&latest.secret_names),
             secrets_id: latest.secrets,
             max_debounce: Debouncer::max_delay(configuration.settings().debounce),

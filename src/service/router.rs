@@ -77,6 +77,8 @@ pub struct Service {
     stop_signals: Vec<i32>,
     /// The time of the current or the last step.
     clocks: Clocks,
+    /// The number of workers from before the last reload that are still running.
+    old_workers: usize,
     outputs: Vec<Output>,
 }
 
@@ -106,6 +108,7 @@ impl Service {
             drains_by_status: false,
             stop_signals: Vec::new(),
             clocks: Clocks::default(),
+            old_workers: 0,
             outputs: Vec::new(),
         }
     }

@@ -95,8 +95,12 @@ impl KnownSecrets {
         secrets
     }
 
-    /// Sanitizes the output of an exit event, or discards the output if no message shows it.
+    /// Sanitizes the output of an exit or a refusal, or discards the output if no message shows it.
     pub(super) fn sanitize(&self, mut event: Event, current: Option<&Arc<CurrentConfig>>) -> Event {
+        if let Event::Refused { line, .. } = &mut event {
+            let marked = kubesup_settings::private::mark(line);
+            *line = self.printable(current).sanitize([marked.as_str()]).concat();
+        }
         let Event::Ended {
             job, code, output, ..
         } = &mut event

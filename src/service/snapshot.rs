@@ -251,6 +251,8 @@ pub struct CurrentConfig {
     pub values: Arc<Values>,
     /// The environment variables from ConfigMaps and Secrets for the program and its hooks.
     pub environment: Arc<Environment>,
+    /// The parts of the files that `restart-if-changed` selects.
+    pub startup_lines: kubesup_settings::StartupLines,
     /// The values that a higher layer overrides.
     pub overrides: Overrides,
     /// The warnings of the render.

@@ -24,12 +24,14 @@ mod min_members;
 pub mod names;
 pub mod path;
 pub mod paths;
+mod pattern;
 pub mod printable;
 pub mod private;
 pub mod quantity;
 mod reconfigure;
 mod remaining;
 pub mod resolve;
+mod restart_rules;
 mod rollout;
 pub mod signal;
 pub mod supervision;
@@ -52,9 +54,11 @@ pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use lease_times::{LeaseDurationError, LeaseTimes};
 pub use link::{Link, OnConflict};
 pub use min_members::MinMembers;
+pub use pattern::LinePattern;
 pub use reconfigure::{Confirmation, Credentials, Reconfigure};
 pub use remaining::RemainingProcesses;
 pub use resolve::resolve;
+pub use restart_rules::{RestartRuleError, RestartRules, StartupChange, StartupLines};
 pub use rollout::{MaxUnavailable, RolloutMode, rollout_state_name};
 pub use supervision::{
     HealthCheck, LogFormat, OnHealthFailure, Output, POST_STOP_SHARE, RemapExit, RewriteSignals,

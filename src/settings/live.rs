@@ -68,6 +68,8 @@ mod tests {
             Key::HealthCheck => "tcp://:1",
             Key::Reconfigure => "signal:HUP",
             Key::ReconfigureConfirm => "workers",
+            Key::ReconfigureError => "^Error",
+            Key::RestartIfChanged => "none",
             Key::ReconfigureCredentials => "files/token",
             Key::HealthCheckThreshold => "9",
             Key::OnHealthFailure => "restart",

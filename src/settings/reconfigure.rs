@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::supervision::{HealthCheck, Host, Url};
-use crate::signal;
+use crate::{LinePattern, signal};
 
 /// The method for notifying the program of a configuration change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,16 +27,21 @@ pub enum Confirmation {
     Workers,
     /// The program prints this text.
     Output(String),
+    /// The program prints a line that matches this pattern.
+    Line(LinePattern),
 }
 
 impl Confirmation {
-    /// Parses `workers` or `output:TEXT`. Whitespace around the text is ignored.
+    /// Parses `workers`, `line:REGEX` or `output:TEXT`. Whitespace around the expression or the text is ignored.
     pub fn parse(text: &str) -> Result<Confirmation, String> {
+        if let Some(pattern) = text.strip_prefix("line:") {
+            return LinePattern::parse(pattern.trim()).map(Confirmation::Line);
+        }
         match text.strip_prefix("output:").map(str::trim) {
             None if text == "workers" => Ok(Confirmation::Workers),
             Some(output) if !output.is_empty() => Ok(Confirmation::Output(output.to_owned())),
             _ => Err(format!(
-                "invalid confirmation {text:?}: expected workers or output:TEXT"
+                "invalid confirmation {text:?}: expected workers, line:REGEX or output:TEXT"
             )),
         }
     }
@@ -149,7 +154,7 @@ mod tests {
         for text in ["worker", "workers:2", "output", "output: ", "reloaded"] {
             let error = Confirmation::parse(text).expect_err(text);
             assert!(
-                error.ends_with("expected workers or output:TEXT"),
+                error.ends_with("expected workers, line:REGEX or output:TEXT"),
                 "{error}"
             );
         }

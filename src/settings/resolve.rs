@@ -23,8 +23,9 @@ use super::supervision::{
 };
 use super::table::table;
 use super::{
-    BindingMode, Confirmation, Credentials, FileModes, Key, LogFormat, MaxUnavailable, MinMembers,
-    OnConflict, OnExit, Reconfigure, RoleLabel, RolloutMode, Settings, Topology,
+    BindingMode, Confirmation, Credentials, FileModes, Key, LinePattern, LogFormat, MaxUnavailable,
+    MinMembers, OnConflict, OnExit, Reconfigure, RestartRules, RoleLabel, RolloutMode, Settings,
+    Topology,
 };
 
 /// Resolves the layers, with the Pod's layer between `below_pod` and `above_pod`.
@@ -106,10 +107,34 @@ fn read(from: &mut Reader<'_>) -> Settings {
         settings.on_exit = OnExit::Exit;
         settings.rollout = RolloutMode::Parallel;
     }
-    if let Some((key, reason)) = confirmation_conflict(&settings) {
+    let conflicts = [confirmation_conflict(&settings), error_conflict(&settings)];
+    for (key, reason) in conflicts.into_iter().flatten() {
         from.problem(key, reason.to_owned());
     }
     settings
+}
+
+fn restart_rules(text: &str) -> Result<RestartRules, String> {
+    RestartRules::parse(text).map_err(|error| error.to_string())
+}
+
+/// Returns the setting to remove and the reason, if `reconfigure-error` cannot work with the other settings.
+fn error_conflict(settings: &Settings) -> Option<(Key, &'static str)> {
+    settings.reconfigure_error.as_ref()?;
+    let reason = match settings.reconfigure {
+        Some(Reconfigure::Restart) => {
+            "reconfigure: restart has no reload to refuse; remove this setting, or choose a reload method"
+        }
+        Some(Reconfigure::None) if settings.reconfigure_confirm.is_none() => {
+            "with reconfigure: none, only a confirmation shows when the reload ends; add reconfigure-confirm, or \
+             choose a reload method"
+        }
+        _ if settings.tty => {
+            "cannot read the output of a program that has a terminal; remove tty, or this setting"
+        }
+        _ => return None,
+    };
+    Some((Key::ReconfigureError, reason))
 }
 
 /// Returns the setting to remove and the reason, if `reconfigure-confirm` cannot work with the other settings.
@@ -122,7 +147,7 @@ fn confirmation_conflict(settings: &Settings) -> Option<(Key, &'static str)> {
             Key::ReconfigureConfirm,
             "reconfigure: restart has no reload to confirm; remove this setting, or choose a reload method",
         )),
-        (Confirmation::Output(_), _) if settings.tty => Some((
+        (Confirmation::Output(_) | Confirmation::Line(_), _) if settings.tty => Some((
             Key::ReconfigureConfirm,
             "cannot read the output of a program that has a terminal; remove tty, or use workers",
         )),

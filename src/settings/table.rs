@@ -169,11 +169,21 @@ macro_rules! table {
                    hook reloads, except for the service files of a Habitat package."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
             ReconfigureConfirm ["reconfigure-confirm" "EVIDENCE" Pod Unset("workers")]
-                "Evidence that the program completed a reload: \"workers\" (it has a new worker process) or \
-                 output:TEXT (it prints the text)"
+                "Evidence that the program completed a reload: \"workers\" (it has a new worker process), \
+                 line:REGEX (it prints a matching line) or output:TEXT (it prints the text)"
                 + "Without this evidence within reconfigure-timeout, the reload fails. Works with the reconfigure \
-                 hook, and with every reload method except restart. output:TEXT implies output: pipe."
+                 hook, and with every reload method except restart. line: and output: imply output: pipe."
                 { reconfigure_confirm: Option<Confirmation> = parsed(Confirmation::parse) };
+            ReconfigureError ["reconfigure-error" "REGEX" Pod Unset("^ERROR: cannot reload")]
+                "Pattern of the line with which the program reports that it refused a reload"
+                + "A matching line fails the reload, also within 1 second after the reload has succeeded. Implies \
+                 output: pipe."
+                { reconfigure_error: Option<LinePattern> = parsed(LinePattern::parse) };
+            RestartIfChanged ["restart-if-changed" "RULES" Pod Unset("settings:port,user")]
+                "Settings that the program reads only at startup, so that an edit of them restarts it: \
+                 settings:NAME,…, or none"
+                + "Each line is one rule. The other rules are text:REGEX, always:REGEX, ignore:REGEX and files:GLOB,…."
+                { restart_if_changed: Option<RestartRules> = parsed(restart_rules) };
             ReconfigureCredentials ["reconfigure-credentials" "FILE" Pod Unset("files/token")]
                 "Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an \
                  absolute path"

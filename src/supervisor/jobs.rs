@@ -7,6 +7,7 @@ mod command;
 mod confirmation;
 mod credentials;
 mod log_filter;
+mod old_workers;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,7 +25,9 @@ use futures::stream::FuturesUnordered;
 use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::{Event, ExitCause};
 use kubesup_os::clock;
-use kubesup_os::process::{Copying, Exit, OomMonitor, ProcessSpec, Processes, Reaped, terminal};
+use kubesup_os::process::{
+    Copying, Exit, Occurrences, OomMonitor, ProcessSpec, Processes, Reaped, terminal,
+};
 use kubesup_os::stdio;
 use kubesup_render::package::Environment;
 use kubesup_service::Service;
@@ -33,8 +36,8 @@ use kubesup_settings::SignalTarget;
 use kubesup_settings::private::{self, Audience};
 use kubesup_settings::signal::KILL;
 use log_filter::LogFilter;
+pub(super) use old_workers::OldWorkers;
 use tokio::sync::watch;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
@@ -76,8 +79,10 @@ pub(super) struct Jobs {
     pub(super) late_output: FuturesUnordered<Copying>,
     cleanup: Option<ActiveCleanup>,
     log_filter: LogFilter,
-    /// When the program last printed the text in `reconfigure-confirm`.
-    printed_at: watch::Sender<Option<Instant>>,
+    /// The program's recent output that matches `reconfigure-confirm`.
+    confirmations: watch::Sender<Occurrences>,
+    /// The program's recent lines that match `reconfigure-error`.
+    refusals: watch::Sender<Occurrences>,
     oom: OomMonitor,
     /// A separate OOM monitor for hooks.
     hooks_oom: OomMonitor,
@@ -117,7 +122,8 @@ impl Jobs {
             late_output: FuturesUnordered::new(),
             cleanup: None,
             log_filter: LogFilter::default(),
-            printed_at: watch::Sender::new(None),
+            confirmations: watch::Sender::default(),
+            refusals: watch::Sender::default(),
             oom: OomMonitor::current(),
             hooks_oom: OomMonitor::current(),
             check_oom: OomMonitor::current(),

@@ -35,7 +35,7 @@ use futures::StreamExt as _;
 use handle::SupervisorChannels;
 pub use handle::{ClusterRequest, Handle};
 use history::HistoryWriter;
-use jobs::{AwaitedConfirmation, JobEnd, Jobs};
+use jobs::{AwaitedConfirmation, JobEnd, Jobs, OldWorkers};
 use kubesup_election::Moment;
 use kubesup_lifecycle::{Drained, Event, Now};
 use kubesup_os::process::{self, Signals};
@@ -87,6 +87,7 @@ struct Supervisor {
     worker: Worker,
     jobs: Jobs,
     confirmation: AwaitedConfirmation,
+    old_workers: OldWorkers,
     signals: Signals,
     /// The pending response to a drain request.
     draining: Option<oneshot::Receiver<Drained>>,
@@ -178,6 +179,7 @@ impl Supervisor {
                 dependencies.directory,
             ),
             confirmation: AwaitedConfirmation::default(),
+            old_workers: OldWorkers::default(),
             signals: dependencies.signals,
             draining: None,
             history_writer: HistoryWriter::default(),
@@ -252,7 +254,13 @@ impl Supervisor {
         tokio::select! {
             Some((job, ended)) = self.jobs.running.next() => Wake::Ended(job, ended),
             Some(()) = self.jobs.late_output.next() => Wake::More,
-            confirmed = self.confirmation.next() => Wake::Input(Input::Lifecycle(confirmed)),
+            evidence = self.confirmation.next() => {
+                if let Event::Confirmed { since } = evidence {
+                    self.old_workers.follow(self.service.settings(), &self.jobs, self.start + since);
+                }
+                Wake::Input(Input::Lifecycle(evidence))
+            }
+            count = self.old_workers.next() => Wake::Input(Input::OldWorkers(count)),
             drained = drain_response(&mut self.draining) => Wake::Input(Input::Lifecycle(Event::Drained(drained))),
             signal = self.signals.recv() => match signal {
                 process::Signal::Child => Wake::Reap,

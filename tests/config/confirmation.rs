@@ -1,4 +1,4 @@
-//! Tests `reconfigure-confirm: output:TEXT`. The recipes test both kinds with real programs.
+//! Tests `reconfigure-confirm` with output, and `reconfigure-error`. The recipes test them with real programs.
 
 use serde_json::{Value, json};
 
@@ -71,4 +71,58 @@ fn output_confirms_command() {
 #[test]
 fn output_confirms_watching_program() {
     verify("none");
+}
+
+/// Announces each reload before it reads its file, as Mosquitto does, and logs the file's first line as a request.
+const ANNOUNCING_PROGRAM: &str = r#"load() {
+    echo reloading; sleep 0.2; seen=$(cat $DIR/app)
+    if [ $seen = typo ]; then echo "error: unknown word $seen" >&2; echo 'error: see above' >&2; else echo "GET /error: $seen"; fi
+}
+trap load HUP; echo $$ >$DIR/pid; load
+while sleep 0.02; do :; done"#;
+
+fn verify_error(mut annotations: Value) {
+    annotations["kubesup.dev/reconfigure-error"] = json!("^error: ");
+    annotations["kubesup.dev/stability-window"] = json!("1s");
+    let pod = FilesPod::new("first", annotations);
+    let command = ["sh", "-c", ANNOUNCING_PROGRAM];
+    let kubesup = pod.kubesup().command(&command).start();
+    let first = "reloading\nGET /error: first\n";
+    wait_stable(&kubesup, first);
+    let pid = kubesup.main_pid();
+    pod.edit("second");
+    let second = "reloading\nGET /error: second\n";
+    wait_stable(&kubesup, &format!("{first}{second}"));
+    let applied = revisions(&kubesup)["applied"]["id"].take();
+
+    // `reconfigure-timeout` is longer than this wait.
+    pod.edit("typo");
+    kubesup.wait_readyz("the program refused the reload: error: unknown word typo");
+    kubesup.wait_printed(&format!("{first}{second}reloading\n{second}"));
+    let revisions = revisions(&kubesup);
+    assert_eq!(revisions["applied"]["id"], applied);
+    assert_eq!(revisions["failed"], revisions["latest"]);
+    assert_eq!(kubesup.main_pid(), pid);
+}
+
+#[test]
+fn error_line_fails_reload_after_its_confirmation() {
+    verify_error(json!({
+        "kubesup.dev/reconfigure": "signal:HUP",
+        "kubesup.dev/reconfigure-confirm": "line:^reloading$",
+    }));
+}
+
+#[test]
+fn error_line_fails_reload_command_that_has_succeeded() {
+    verify_error(json!({"kubesup.dev/reconfigure": "exec:sh -c 'kill -HUP $(cat $DIR/pid)'"}));
+}
+
+#[test]
+fn error_line_fails_reload_without_its_confirmation() {
+    verify_error(json!({
+        "kubesup.dev/reconfigure": "signal:HUP",
+        "kubesup.dev/reconfigure-confirm": "line:^GET /",
+        "kubesup.dev/reconfigure-timeout": "1h",
+    }));
 }

@@ -20,6 +20,7 @@ mod render;
 mod rollback;
 mod service_files;
 pub mod slow_rendering;
+mod startup_settings;
 mod template_mistakes;
 mod watched_files;
 mod written_files;

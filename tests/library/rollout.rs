@@ -119,6 +119,7 @@ fn record(stable: &str, target: &str, rows: &[(&str, Option<Slot>)]) -> Record {
         released_revision: None,
         replaced: Vec::new(),
         rows: rows.collect(),
+        startup_change: None,
     }
 }
 

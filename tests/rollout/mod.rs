@@ -14,6 +14,7 @@ mod large_upgrade;
 mod output;
 mod progress;
 mod starts;
+mod startup_settings;
 mod success;
 mod upgrade;
 

@@ -19,6 +19,7 @@ mod restarts;
 mod reverts;
 mod rules;
 mod starts;
+mod startup_settings;
 mod stragglers;
 
 use std::time::Duration;

@@ -6,11 +6,11 @@
 bind binding-mode check check-timeout cluster-domain config debounce demotion-timeout drain-delay drain-timeout env
 events file-modes files group health-check health-check-interval health-check-start-delay health-check-threshold
 health-check-timeout hooks lease-duration link link-replace log-format min-members name on-exit on-health-failure org
-output post-stop-timeout reconfigure reconfigure-confirm reconfigure-credentials reconfigure-timeout remap-exit
-restart-budget rewrite-signal role-label rollout rollout-max-unavailable rollout-timeout secrets service
-service-max-backoff-period service-min-backoff-period service-restart-cooldown-period shutdown-timeout signal-target
-stability-window start-timeout stop-signal strict suitability-interval suitability-timeout templates topology user
-watch
+output post-stop-timeout reconfigure reconfigure-confirm reconfigure-credentials reconfigure-error reconfigure-timeout
+remap-exit restart-budget restart-if-changed rewrite-signal role-label rollout rollout-max-unavailable rollout-timeout
+secrets service service-max-backoff-period service-min-backoff-period service-restart-cooldown-period shutdown-timeout
+signal-target stability-window start-timeout stop-signal strict suitability-interval suitability-timeout templates
+topology user watch
 {{- end -}}
 
 {{/* Fails if a kubesup annotation is not a setting. Takes the Pod template. */}}

@@ -87,7 +87,7 @@ pub(super) fn heading(key: Key) -> &'static str {
         Key::Check | Key::CheckTimeout | Key::Reconfigure | Key::ReconfigureTimeout | Key::Debounce
         | Key::StabilityWindow
         | Key::Rollout | Key::RolloutMaxUnavailable | Key::RolloutTimeout
-        | Key::ReconfigureConfirm | Key::ReconfigureCredentials
+        | Key::ReconfigureConfirm | Key::ReconfigureError | Key::RestartIfChanged | Key::ReconfigureCredentials
             => "Configuration changes",
         Key::HealthCheck | Key::HealthCheckInterval | Key::HealthCheckTimeout | Key::HealthCheckThreshold
         | Key::HealthCheckStartDelay | Key::OnHealthFailure

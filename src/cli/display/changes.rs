@@ -130,6 +130,9 @@ pub fn lines(change: &Change, pod: Option<&str>, width: Width, color: ColorMode)
     if !change.files.is_empty() {
         add("files", &change.files.join(", "));
     }
+    if let Some(setting) = &change.startup_change {
+        add("restart", &format!("a reload cannot apply {setting}"));
+    }
     for hook in &change.hooks {
         add("step", &hook_summary(hook));
         for line in &merge_hidden(hook.output.clone()) {

@@ -217,6 +217,7 @@ impl Fixture {
                 warnings: rendered.warnings,
                 generation: 1,
                 paths,
+                startup_lines: Default::default(),
             })),
             binds: binds::statuses(&state, &package.metadata),
             status: self.status,

@@ -38,6 +38,7 @@ fn change(history: &mut History, key: &str) {
         files: vec!["config/app.conf".to_owned()],
         rejections: Vec::new(),
         check_output: Vec::new(),
+        startup_change: None,
     };
     let wall = 1_700_000_000;
     history.record_render(

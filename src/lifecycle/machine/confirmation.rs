@@ -1,4 +1,4 @@
-//! Waits for the evidence in `reconfigure-confirm` before a reload counts as successful.
+//! Waits for the evidence in `reconfigure-confirm` and `reconfigure-error` before a reload counts as successful.
 //!
 //! The evidence does not name the files that the program loaded. These rules attribute it to the right reload:
 //!
@@ -21,7 +21,19 @@ use crate::{Command, Files, Hook, Now, ReconfigureKind};
 /// A program can report success shortly before it handles signals again, and can report it more than once.
 const RELOAD_GAP: Duration = Duration::from_secs(1);
 
+/// The time after a successful reload during which the line in `reconfigure-error` still fails it.
+///
+/// Rationale: a program that announces a reload before it reads its files reports an error within milliseconds.
+/// At the limit: the reload succeeds, and only the health check can fail the edit.
+const ERROR_WINDOW: Duration = Duration::from_secs(1);
+
 impl Lifecycle {
+    /// Returns whether the program's output or its workers decide on the result of this hook.
+    pub(super) fn is_observed(&self, hook: Hook) -> bool {
+        let has_error_line = self.policy.settings.reconfigure_error.is_some();
+        self.confirmation(hook).is_some() || (has_error_line && hook == Hook::Reconfigure)
+    }
+
     /// Returns the evidence that must follow the success of this hook.
     pub(super) fn confirmation(&self, hook: Hook) -> Option<&Confirmation> {
         let expected = self.policy.settings.reconfigure_confirm.as_ref();
@@ -44,11 +56,13 @@ impl Lifecycle {
         self.policy.reconfigure == ReconfigureKind::None
     }
 
-    /// Returns the reload that waits for its confirmation, and its timeout.
+    /// Returns the reload that waits for its confirmation or an error, and the end of the wait.
     fn confirming(&self) -> Option<(&RunningReload, Duration)> {
         let reload = self.reconfigure.running.as_ref()?;
         match reload.step {
-            ReloadStep::Confirming { until } => Some((reload, until)),
+            ReloadStep::Confirming { until } | ReloadStep::AwaitingError { until } => {
+                Some((reload, until))
+            }
             ReloadStep::Notifying => None,
         }
     }
@@ -60,6 +74,18 @@ impl Lifecycle {
     /// Returns the time from which evidence counts, if a reload waits for [`Event::Confirmed`](crate::Event::Confirmed).
     pub fn awaited_confirmation(&self) -> Option<Duration> {
         let (reload, _) = self.confirming()?;
+        let is_awaited = matches!(reload.step, ReloadStep::Confirming { .. });
+        self.evidence_since(reload).filter(|_| is_awaited)
+    }
+
+    /// Returns the time from which output counts, if [`Event::Refused`](crate::Event::Refused) would fail a reload.
+    pub fn awaited_refusal(&self) -> Option<Duration> {
+        self.policy.settings.reconfigure_error.as_ref()?;
+        let (reload, _) = self.confirming()?;
+        Some(self.evidence_since(reload).unwrap_or(reload.since))
+    }
+
+    fn evidence_since(&self, reload: &RunningReload) -> Option<Duration> {
         if self.writing.is_some() || self.stray.is_torn() {
             // The evidence could be for the files of that write.
             None
@@ -74,7 +100,9 @@ impl Lifecycle {
     /// unlikely to confirm a retry, which therefore does not delay a fix for the whole timeout.
     pub fn may_confirm_until(&self) -> Option<Duration> {
         let settings = &self.policy.settings;
-        settings.reconfigure_confirm.as_ref()?;
+        if !self.is_observed(Hook::Reconfigure) {
+            return None;
+        }
         let running = self.reconfigure.running.as_ref().map(|reload| {
             if self.is_retry(reload) {
                 reload.since + SIGNAL_BURST.min(settings.reconfigure_timeout)
@@ -107,6 +135,9 @@ impl Lifecycle {
             self.reconfigure.quiet_until = Some(now.mono + SIGNAL_BURST);
             return self.reloaded(reload, now, commands);
         }
+        if self.confirmation(reload.hook).is_none() {
+            return self.await_error(reload, now);
+        }
         // A new worker serves requests for a second before it counts as evidence.
         if self.confirmation(reload.hook) == Some(&Confirmation::Workers) {
             self.check_reload(now);
@@ -123,14 +154,48 @@ impl Lifecycle {
         let Some(reload) = self.reconfigure.running.take() else {
             return;
         };
-        if let Some(Confirmation::Output(_)) = self.confirmation(reload.hook) {
+        if let Some(Confirmation::Output(_) | Confirmation::Line(_)) =
+            self.confirmation(reload.hook)
+        {
             self.reconfigure.quiet_until = Some(now.mono + RELOAD_GAP);
         }
-        if reload.overwritten.is_empty() {
-            self.reconfigure.signaled_at = None;
-            self.reloaded(reload, now, commands);
+        if !reload.overwritten.is_empty() {
+            return self.repeat_with_newer_files(reload, now, commands);
+        }
+        self.reconfigure.signaled_at = None;
+        if self.policy.settings.reconfigure_error.is_some() {
+            self.check_reload(now);
+            self.await_error(reload, now);
         } else {
+            self.reloaded(reload, now, commands);
+        }
+    }
+
+    fn await_error(&mut self, mut reload: RunningReload, now: Now) {
+        let until = now.mono + ERROR_WINDOW;
+        reload.step = ReloadStep::AwaitingError { until };
+        self.reconfigure.running = Some(reload);
+    }
+
+    pub(super) fn on_refused(
+        &mut self,
+        since: Duration,
+        line: String,
+        now: Now,
+        commands: &mut Vec<Command>,
+    ) {
+        if self.awaited_refusal() != Some(since) {
+            return;
+        }
+        let Some(reload) = self.reconfigure.running.take() else {
+            return;
+        };
+        // The rest of the program's message must not fail the next reload.
+        self.reconfigure.quiet_until = Some(now.mono + RELOAD_GAP);
+        if self.is_superseded(&reload) {
             self.repeat_with_newer_files(reload, now, commands);
+        } else {
+            self.reload_failed(reload, ReloadFailure::Refused(line), now, commands);
         }
     }
 
@@ -158,13 +223,16 @@ impl Lifecycle {
             && (self.is_retry(reload) || self.is_urgent || self.watches_files() || is_rollback())
     }
 
-    /// Ends a reload that the program has not confirmed.
+    /// Ends a reload for which the program has printed neither the awaited confirmation nor an error.
     pub(super) fn end_confirmation(&mut self, now: Now, commands: &mut Vec<Command>) {
         let Some(reload) = self.reconfigure.running.take() else {
             return;
         };
-        match self.confirmation(reload.hook) {
-            Some(expected) if !self.is_superseded(&reload) => {
+        match (reload.step, self.confirmation(reload.hook)) {
+            (ReloadStep::AwaitingError { until }, _) if until <= now.mono => {
+                self.reloaded(reload, now, commands)
+            }
+            (ReloadStep::Confirming { .. }, Some(expected)) if !self.is_superseded(&reload) => {
                 let failure = ReloadFailure::ConfirmationTimeout {
                     expected: expected.clone(),
                     timeout: self.policy.settings.reconfigure_timeout,

@@ -55,6 +55,11 @@ impl Lifecycle {
             && self.delivered.as_ref() == Some(&delivery.files)
             && !self.stray.is_torn();
         self.environment = delivery.environment;
+        // A starting program may have read either version, so a revert does not cancel its restart.
+        if self.startup_lines != delivery.startup_lines && self.may_be_reading(now) {
+            self.loaded.restart_requested();
+        }
+        self.startup_lines = delivery.startup_lines;
         self.prefers_restart = delivery.prefers_restart;
         self.first_check.is_awaited = delivery.awaits_check;
         match delivery.kind {

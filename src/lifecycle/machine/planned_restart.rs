@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use kubesup_settings::{EnvironmentDigest, StartupChange, StartupLines};
+
 use super::super::status::TerminationReason;
 use super::super::{Command, Hook, Notice, Now, RestartPermit};
 use super::{Lifecycle, NextStep, RunState};
@@ -70,16 +72,28 @@ impl Lifecycle {
     pub fn would_restart(
         &self,
         files: &crate::Files,
-        environment: kubesup_settings::EnvironmentDigest,
+        environment: EnvironmentDigest,
+        startup_lines: &StartupLines,
         prefers_restart: bool,
     ) -> bool {
         let action = crate::action::required_action(
             &self.loaded,
             files,
             environment,
+            startup_lines,
             self.method_for(files, prefers_restart),
         );
         self.may_reload() && matches!(action, crate::action::Action::Restart(_))
+    }
+
+    /// Returns the setting of `restart-if-changed` because of which these files would make the running program restart.
+    pub fn startup_change(
+        &self,
+        files: &crate::Files,
+        lines: &StartupLines,
+    ) -> Option<StartupChange> {
+        let change = self.loaded.startup_change(files, lines);
+        change.filter(|_| self.is_up())
     }
 
     pub(super) fn schedule_restart(

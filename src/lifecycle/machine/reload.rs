@@ -135,7 +135,7 @@ impl Lifecycle {
     /// A starting program may not handle a signal yet, and its first workers and output would confirm any reload.
     fn can_be_held(&self, hook: Hook) -> bool {
         let notifies = self.policy.reconfigure != ReconfigureKind::None;
-        self.is_signal(hook) || (self.confirmation(hook).is_some() && notifies && !self.is_urgent)
+        self.is_signal(hook) || (self.is_observed(hook) && notifies && !self.is_urgent)
     }
 
     /// Returns the end of the hold, if this hook must not run yet.
@@ -210,9 +210,7 @@ impl Lifecycle {
             return;
         };
         match end.code {
-            0 if self.confirmation(reload.hook).is_some() => {
-                self.await_confirmation(reload, now, commands);
-            }
+            0 if self.is_observed(reload.hook) => self.await_confirmation(reload, now, commands),
             0 => self.reloaded(reload, now, commands),
             RESTART_EXIT_CODE => self.restart_for_hook(reload.hook, commands),
             code => {
@@ -287,7 +285,7 @@ impl Lifecycle {
         self.record_incomplete(reload);
         let error = ReloadError { hook, failure };
         // A rollback usually follows a refusal, and must not wait behind another attempt with the same edit.
-        let skips_backoff = has_newer_files && !error.is_confirmation_timeout();
+        let skips_backoff = has_newer_files && !error.is_refusal();
         let retry = self
             .reconfigure
             .failed(error.clone(), now.mono, &mut self.jitter);

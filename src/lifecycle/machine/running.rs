@@ -78,7 +78,13 @@ impl Lifecycle {
         } else {
             self.environment
         };
-        match action::required_action(&self.loaded, delivered, environment, by) {
+        match action::required_action(
+            &self.loaded,
+            delivered,
+            environment,
+            &self.startup_lines,
+            by,
+        ) {
             Action::None | Action::RenderOnly | Action::Reconfigure
                 if self.verification.needs_restart && !self.is_urgent =>
             {

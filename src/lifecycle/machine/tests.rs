@@ -164,7 +164,7 @@ impl Harness {
         let delivery = Delivery {
             kind,
             files: files(pairs),
-            ..self.delivery
+            ..self.delivery.clone()
         };
         let change = None;
         self.feed(Event::Delivered { delivery, change })

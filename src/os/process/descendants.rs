@@ -21,7 +21,7 @@ use rustix::process::{Pid, PidfdFlags, kill_process, pidfd_open, pidfd_send_sign
 use scan::{Process, Scan, Tree};
 use tokio::time::Instant;
 use tracing::warn;
-pub use workers::new_worker;
+pub use workers::{new_worker, old_workers};
 
 use super::kill::signal_from_number;
 

@@ -55,7 +55,7 @@ pub(super) fn copiers(
     [stdout, stderr]: [Receiver; 2],
     tails: &Tails,
     format: &Format,
-    text_watch: Option<&TextWatch>,
+    text_watches: &[TextWatch],
     ended: &CancellationToken,
 ) -> [StreamCopier; 2] {
     let (files, backpressure) = match mode {
@@ -79,6 +79,7 @@ pub(super) fn copiers(
         OutputMode::Pipe => vec![tails.both.clone()],
         _ => vec![stream.clone(), tails.both.clone()],
     };
+    let searches = || text_watches.iter().cloned().map(TextSearch::new).collect();
     let stderr_to = match format.stderr_to() {
         StderrTo::Stderr => stdio::stderr(),
         StderrTo::Stdout => stdio::stdout(),
@@ -90,7 +91,7 @@ pub(super) fn copiers(
             backpressure,
             ended: ended.clone(),
             tails: tails_of(&tails.stdout),
-            search: text_watch.cloned().map(TextSearch::new),
+            searches: searches(),
             file: stdout_file,
             lines: format.stdout_lines(),
         },
@@ -100,7 +101,7 @@ pub(super) fn copiers(
             backpressure,
             ended: ended.clone(),
             tails: tails_of(&tails.stderr),
-            search: text_watch.cloned().map(TextSearch::new),
+            searches: searches(),
             file: stderr_file,
             lines: format.stderr_lines(),
         },
@@ -126,7 +127,7 @@ pub(super) struct StreamCopier {
     backpressure: Backpressure,
     ended: CancellationToken,
     tails: Vec<Tail>,
-    search: Option<TextSearch>,
+    searches: Vec<TextSearch>,
     file: Option<LogWriter>,
     /// `None` copies the bytes unchanged.
     lines: Option<LineFormatter>,
@@ -157,7 +158,7 @@ impl StreamCopier {
             for tail in &self.tails {
                 tail.push(&chunk);
             }
-            if let Some(search) = &mut self.search {
+            for search in &mut self.searches {
                 search.push(&chunk);
             }
             if let Some(file) = &mut self.file {

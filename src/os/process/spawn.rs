@@ -48,7 +48,7 @@ pub struct ProcessSpec {
     /// The format of the output.
     pub format: Format,
     /// A text to find in the output. Has no effect on inherited output.
-    pub text_watch: Option<TextWatch>,
+    pub text_watches: Vec<TextWatch>,
     /// The user to run as. `None` uses kubesup's user.
     pub user: Option<Ids>,
     /// The role of the processes that remain in the group after the child exits.
@@ -364,7 +364,7 @@ fn spawn(command: &ProcessSpec, processes: &Processes) -> Result<Child, SpawnErr
             [stdout, stderr],
             &tails,
             &command.format,
-            command.text_watch.as_ref(),
+            &command.text_watches,
             &late,
         ));
     }

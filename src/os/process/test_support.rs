@@ -68,7 +68,7 @@ pub fn command(program: &str, args: &[&str]) -> ProcessSpec {
             forwarding: Forwarding::Immediate,
         },
         format: Format::Plain,
-        text_watch: None,
+        text_watches: Vec::new(),
         user: None,
         group_role: GroupRole::Background,
     }

@@ -235,6 +235,7 @@ impl Planner {
             self.audit(&mut next, &situation);
             self.keep_or_resign(&group, &mut next, &situation, survey, host);
             (group.rows, group.warnings) = (leftovers, Vec::new());
+            group.startup_change = None;
             renew(state, group, next, host, now)
         };
         self.census = census;

@@ -58,6 +58,9 @@ pub struct Report {
     /// The warnings about the row's revision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The setting because of which the row's revision needs a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub startup_change: Option<String>,
     /// The sorted names of the member's Secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secret_names: Vec<String>,
@@ -76,6 +79,7 @@ impl Report {
             needs_peers: false,
             rejection: None,
             warnings: Vec::new(),
+            startup_change: None,
             secret_names: Vec::new(),
         }
     }

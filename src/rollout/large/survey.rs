@@ -79,6 +79,10 @@ pub(crate) fn merge(stored: &Group, peers: &[Peer], reports: &Reports) -> Group 
         .values()
         .find(|it| it.row.revision == group.target && !it.warnings.is_empty());
     group.warnings = warned.map_or_default(|it| it.warnings.clone());
+    let of_target = reports
+        .values()
+        .filter(|it| it.row.revision == group.target);
+    group.startup_change = of_target.filter_map(|it| it.startup_change.clone()).min();
 
     let names = SecretsId::of(&group.secrets, []);
     let is_used = group

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::symptom::{self, Exposure, Facts, Judgment};
 use super::timer::is_due;
 use super::{Attempt, Member, MemberState, PodMilestone, PriorHealth, Readiness};
-use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, MemberHealth};
+use crate::{AttemptProgress, Cause, ConfigMapRevisionId, Failure, MemberHealth, WorkloadKind};
 
 /// The maximum number of characters in the reason for a failure.
 /// Every write sends the state to every member.
@@ -41,6 +41,13 @@ impl Member {
         // Every member gets this error together, and its program still works, so each returns with a slot.
         if let Some(reason) = self.bind_error(revision, now) {
             self.remember(revision, Cause::Rejected, &reason);
+        }
+        // A new Pod can load the edit, as it can after a refused reload.
+        if let Some(setting) = self.stops_only_pod() {
+            let reason = format!(
+                "the change to {setting} needs a restart, which would stop the Deployment's only Pod"
+            );
+            self.remember(revision, Cause::Reload, &reason);
         }
         if let Some(cause) = self.cause()
             && symptom::prevents_start(cause, &self.symptom_facts(revision, now))
@@ -123,6 +130,10 @@ impl Member {
             pod: self.config.name.clone(),
             reason: shorten(reason),
             cause,
+            old_workers: match cause {
+                Cause::Exit => self.local.old_workers_at_exit,
+                Cause::Rejected | Cause::Reload | Cause::Health => 0,
+            },
         }
     }
 
@@ -155,6 +166,20 @@ impl Member {
             && self.can_fail_target()
             && symptom::immunity(&self.symptom_facts(revision, now)).is_none();
         counts.then(|| rejection.reason.clone())
+    }
+
+    /// Returns the setting of the attempted edit whose restart would interrupt a service that a rolling update keeps
+    /// available. Other workloads stop their only Pod in an update too.
+    pub(super) fn stops_only_pod(&self) -> Option<String> {
+        let (revision, workload) = (self.attempted()?, self.workload()?);
+        let is_only_pod = workload.reference.kind == WorkloadKind::Deployment
+            && workload.replicas == 1
+            && !self.is_workload_updating();
+        let is_untouched =
+            self.written() != Some(revision) && self.local.health == MemberHealth::Healthy;
+        let can_fail = self.usable_group()?.can_fail(revision);
+        self.startup_change(revision)
+            .filter(|_| is_only_pod && is_untouched && can_fail)
     }
 
     /// Returns when a Pod that is not ready with the attempted revision has failed.

@@ -99,6 +99,7 @@ impl Member {
             secret_floor: None,
             rejection: None,
             warnings: Vec::new(),
+            startup_change: None,
             rows: [].into(),
         })
     }
@@ -106,6 +107,7 @@ impl Member {
     /// Records this member's failure, and returns its event.
     pub(super) fn record_failure(&self, group: &mut Group) -> Option<Event> {
         let (revision, failure) = self.failed.as_ref()?;
+        self.record_startup_change(group);
         advance::record_failure(group, *revision, failure)
     }
 
@@ -127,6 +129,7 @@ impl Member {
             self.update_floor(group);
             self.record_rejection(group);
             self.record_warnings(group);
+            self.record_startup_change(group);
             self.record_secret_names(group);
         })
     }

@@ -111,6 +111,19 @@ impl Member {
         }
     }
 
+    /// Returns the setting because of which this member's program needs a restart for the revision.
+    pub(super) fn startup_change(&self, revision: ConfigMapRevisionId) -> Option<String> {
+        let (edit, setting) = self.local.startup_change.as_ref()?;
+        (*edit == revision).then(|| super::fail::shorten(setting))
+    }
+
+    /// Records why the target needs a restart, unless another member has done so.
+    pub(super) fn record_startup_change(&self, group: &mut Group) {
+        if group.startup_change.is_none() {
+            group.startup_change = self.startup_change(group.target);
+        }
+    }
+
     /// Describes a program that a Secret or a watched file has broken.
     fn harm(&self) -> String {
         let symptom = match self.progress() {

@@ -128,6 +128,7 @@ pub fn stable_group() -> Group {
         rejection: None,
         warnings: Vec::new(),
         rows: [].into(),
+        startup_change: None,
     }
 }
 
@@ -172,6 +173,7 @@ pub fn failure(pod: &str, cause: Cause) -> Failure {
         pod: pod.into(),
         reason: "error".into(),
         cause,
+        old_workers: 0,
     }
 }
 

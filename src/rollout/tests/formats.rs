@@ -59,6 +59,7 @@ pub(super) fn group() -> Group {
             (PodId::of("c"), row(stable, None)),
         ]
         .into(),
+        startup_change: None,
     }
 }
 
@@ -138,6 +139,7 @@ fn retry_and_promote_clear_failure() {
         pod: "web-a".into(),
         reason: "exited".into(),
         cause: Cause::Exit,
+        old_workers: 0,
     });
     assert_eq!(group.phase(), RolloutPhase::Failed);
     let failed = RolloutState::new(Some(group));

@@ -96,6 +96,7 @@ fn state(line: usize, stage: Stage) -> RolloutState {
         rejection: Some((pod, rejection)),
         warnings: vec!["a warning".into()],
         rows: [(pod, row(line))].into(),
+        startup_change: None,
     };
     group.stable_context = group.context();
     group.previous = Some(config_maps("web", "older").id()).zip(group.context());
@@ -117,6 +118,7 @@ fn variants_in_samples_keep_their_meaning() {
             pod: "web-0".into(),
             reason: "a reason".into(),
             cause,
+            old_workers: 0,
         })
     });
     for (line, stage) in stages.into_iter().chain(failures).enumerate() {
@@ -172,6 +174,7 @@ fn report(line: usize) -> Report {
         }),
         warnings: vec!["a warning".into()],
         secret_names: vec!["tls".into()],
+        startup_change: None,
     }
 }
 
@@ -250,6 +253,7 @@ fn state_with_starts(line: usize) -> RolloutState {
         pod: "web-0".into(),
         reason: "a reason".into(),
         cause: Cause::Health,
+        old_workers: 0,
     });
     let result = pick(line, &[Lasted, LastedAfterRestart, failed.clone()]);
     let starts = &mut group.starts;

@@ -135,6 +135,7 @@ impl CurrentState {
             values: rendered.values,
             overrides: rendered.overrides,
             environment: rendered.environment,
+            startup_lines: rendered.startup_lines,
             cfg: rendered.cfg,
             warnings: rendered.warnings,
             generation,

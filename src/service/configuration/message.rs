@@ -8,6 +8,7 @@ use kubesup_lifecycle::{Command, Delivery, Event, Files, Lifecycle};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::package::{BasePackage, UserToml};
 use kubesup_rollout::Grant;
+use kubesup_settings::StartupChange;
 use kubesup_state::{ClusterState, ObservedState, RevisionId, Store};
 
 use crate::cache::PreviousContainer;
@@ -158,6 +159,8 @@ pub(crate) struct Conclusion {
     /// The files on disk before the update.
     pub(crate) before: Arc<Files>,
     pub(crate) on_disk: Arc<Files>,
+    /// The setting because of which the written files restart the program.
+    pub(crate) startup_change: Option<StartupChange>,
     /// Why the update was rejected.
     pub(crate) error: Option<UpdateError>,
     /// Whether the update reused the accepted revision, although the latest revision differs.

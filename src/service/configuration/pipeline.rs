@@ -7,7 +7,8 @@ use kubesup_lifecycle::{Delivery, DeliveryKind, Event, Files};
 use kubesup_render::package::redaction::Secrets;
 use kubesup_render::renderer::RenderedConfig;
 use kubesup_render::roles::Roles;
-use kubesup_rollout::ReplayPhase;
+use kubesup_rollout::{ConfigMapRevisionId, ReplayPhase};
+use kubesup_settings::StartupChange;
 use kubesup_state::ClusterState;
 
 use super::message::{Conclusion, Facts, Output, RestartTurn};
@@ -116,6 +117,7 @@ impl Configuration {
             reads_peers: false,
             is_checked: false,
             repeats_check: false,
+            startup_change: None,
             since: now,
         };
         self.updater.render(update, request, &mut self.outputs);
@@ -344,12 +346,14 @@ impl Configuration {
     ///
     /// Such an edit stays off the disk until the restart may begin, and during an early drain. In the meantime, the
     /// program can still reload the cluster state and renewed Secrets.
-    fn start_write(&mut self, update: DiskUpdate, write: Write, facts: &Facts<'_>) {
+    fn start_write(&mut self, mut update: DiskUpdate, write: Write, facts: &Facts<'_>) {
         let (files, environment) = (&write.config.tracked, write.config.environment.digest());
-        let program = facts.program;
+        let (program, lines) = (facts.program, &write.config.startup_lines);
+        update.startup_change = program.startup_change(files, lines);
+        self.track_startup_change(&update);
         let needs_restart = update.candidate.is_some()
             && !program.wants_restart()
-            && (program.would_restart(files, environment, self.prefers_restart(&update))
+            && (program.would_restart(files, environment, lines, self.prefers_restart(&update))
                 || (program.may_reload() && self.needs_start(&update)));
         if needs_restart {
             self.updater.postpone(update, write);
@@ -357,6 +361,27 @@ impl Configuration {
         } else {
             self.updater.write(update, write, &mut self.outputs);
         }
+    }
+
+    /// Records whether an edit of the ConfigMaps changes a setting that the program reads only at startup.
+    fn track_startup_change(&mut self, update: &DiskUpdate) {
+        let revision = update.revision.config_maps.id();
+        let is_rollback = self
+            .revisions
+            .attempt()
+            .is_some_and(|it| it.rollback.is_some());
+        if !is_rollback
+            && self
+                .written()
+                .is_some_and(|it| it.config_maps.id() != revision)
+        {
+            self.startup_change = update.startup_change.clone().map(|it| (revision, it));
+        }
+    }
+
+    /// Returns the last edit of the ConfigMaps and the setting because of which it needs a restart, if it needs one.
+    pub(crate) fn startup_change(&self) -> Option<&(ConfigMapRevisionId, StartupChange)> {
+        self.startup_change.as_ref()
     }
 
     /// Writes or blocks the edit that needs a restart, or validates the blocked edits again.
@@ -577,6 +602,7 @@ impl Configuration {
             kind,
             files: self.updater.files(),
             environment: config.environment.digest(),
+            startup_lines: config.startup_lines.clone(),
             prefers_restart: self.prefers_restart(&update),
             is_installed,
             awaits_check: self.startup.first_check() != FirstCheck::Normal,
@@ -663,6 +689,7 @@ impl Configuration {
             base: update.revision.base.clone(),
             on_disk: Arc::clone(written.unwrap_or(&before)),
             before,
+            startup_change: update.startup_change.clone().filter(|_| written.is_some()),
             error,
             keeps_inputs: update.candidate.is_none()
                 && !is_rollback

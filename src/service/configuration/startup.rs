@@ -188,11 +188,22 @@ fn is_oom_kill(ended: &ContainerStateTerminated) -> bool {
     ended.reason.as_deref() == Some("OOMKilled")
 }
 
-/// Returns the likely cause of the previous container's exit, such as `it was OOM-killed`. `was_stopping` is whether
+/// The likely cause of the previous container's exit.
+pub(crate) struct ContainerExit {
+    /// A clause such as `it was OOM-killed`.
+    pub(crate) text: String,
+    /// Whether the container was OOM-killed, or has a memory limit and no reported cause yet.
+    pub(crate) may_be_memory: bool,
+}
+
+/// Returns the likely cause of the previous container's exit. `was_stopping` is whether
 /// that container had begun its shutdown.
-pub(crate) fn exit_cause(facts: &Facts<'_>, was_stopping: bool) -> Option<String> {
+pub(crate) fn exit_cause(facts: &Facts<'_>, was_stopping: bool) -> Option<ContainerExit> {
     if was_stopping {
-        return Some("it was stopped, probably because its liveness probe failed".to_owned());
+        return Some(ContainerExit {
+            text: "it was stopped, probably because its liveness probe failed".to_owned(),
+            may_be_memory: false,
+        });
     }
     let ended = container_status(facts).and_then(|own| {
         let state = own.state.as_ref()?;
@@ -213,7 +224,7 @@ pub(crate) fn exit_cause(facts: &Facts<'_>, was_stopping: bool) -> Option<String
         .limits
         .memory_bytes;
     let limit = limit.map(|bytes| format!("its memory limit of {} MiB", bytes >> 20));
-    Some(match (ended, limit) {
+    let text = match (ended, limit) {
         (Some(ended), _) if !is_oom_kill(ended) => format!("its status was {}", ended.exit_code),
         (Some(_), Some(limit)) => format!("it was OOM-killed at {limit}"),
         (Some(_), None) => "it was OOM-killed".to_owned(),
@@ -221,5 +232,10 @@ pub(crate) fn exit_cause(facts: &Facts<'_>, was_stopping: bool) -> Option<String
             "kubectl describe pod shows the cause, such as a failed probe or {}",
             limit?
         ),
+    };
+    let may_be_memory = ended.is_none_or(is_oom_kill);
+    Some(ContainerExit {
+        text,
+        may_be_memory,
     })
 }

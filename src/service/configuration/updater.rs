@@ -75,6 +75,8 @@ pub(crate) struct DiskUpdate {
     pub(crate) is_checked: bool,
     /// Whether the check only tests the files on disk again, so that its failure rejects nothing.
     pub(crate) repeats_check: bool,
+    /// The setting because of which the files restart the program.
+    pub(crate) startup_change: Option<kubesup_settings::StartupChange>,
     /// When the update began, relative to the start of kubesup.
     pub(crate) since: Duration,
 }

@@ -390,7 +390,7 @@ impl Verifier {
                 return Report::Error(error.clone());
             }
             if let Some((count, error)) = &self.reload_failures
-                && (*count >= MAX_RELOAD_FAILURES || error.is_confirmation_timeout())
+                && (*count >= MAX_RELOAD_FAILURES || error.is_refusal())
             {
                 return Report::Error(RevisionError::Reload(error.clone()));
             }

@@ -38,6 +38,9 @@ pub struct Change {
     pub edits: Vec<Edited>,
     /// The rendered files and service files that were added, changed or removed.
     pub files: Vec<String>,
+    /// The setting of `restart-if-changed` that caused a restart, and its file. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub startup_change: Option<String>,
     /// The leadership change, if any.
     pub leadership: Option<LeadershipChange>,
     /// The new health of the program, if the entry records a health change.

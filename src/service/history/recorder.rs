@@ -46,6 +46,7 @@ impl History {
         change.revision = render.revision;
         change.edits = render.edits;
         change.files = render.files;
+        change.startup_change = render.startup_change;
         if rejected {
             change.action = ChangeAction::Reject;
             change.result.state = ChangeState::Rejected;

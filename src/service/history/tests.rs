@@ -37,6 +37,7 @@ fn edit(files: &[&str]) -> RenderRecord {
         files: files.iter().map(|file| (*file).to_owned()).collect(),
         rejections: Vec::new(),
         check_output: Vec::new(),
+        startup_change: None,
     }
 }
 

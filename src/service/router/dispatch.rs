@@ -160,6 +160,10 @@ impl Service {
 
     /// Records an accepted or rejected update in the history.
     fn record_update(&mut self, conclusion: Conclusion) {
+        if let Some(change) = &conclusion.startup_change {
+            let line = LogRecord::info("a reload cannot apply a setting, so the program restarts");
+            self.log(line.with("setting", change.to_string()));
+        }
         let store = self.observer.store();
         let edited = |part: &Part, object: &str| {
             // The object may have changed again since the render.
@@ -177,6 +181,7 @@ impl Service {
             before: &conclusion.before,
             on_disk: &conclusion.on_disk,
             error: conclusion.error.as_ref(),
+            startup_change: conclusion.startup_change.as_ref(),
             keeps_inputs: conclusion.keeps_inputs,
             edited: &edited,
             duration: conclusion.duration,

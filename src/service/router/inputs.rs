@@ -48,6 +48,7 @@ impl Service {
             }
             Input::Written(result) => _ = self.configure(Configure::Written(result)),
             Input::Drifted(paths) => _ = self.configure(Configure::Drifted(paths)),
+            Input::OldWorkers(count) => self.old_workers = count,
             Input::Lifecycle(event) => self.on_lifecycle_event(event),
             Input::SuitabilityResult { ended, stdout } => {
                 self.on_suitability_result(&ended, &stdout);
@@ -179,6 +180,16 @@ impl Service {
         {
             // On a terminal, only the program receives Ctrl-C, but the user expects kubesup to exit too.
             self.stop(signal);
+        }
+        if let Event::Ended {
+            job: Hook::Run,
+            cause,
+            ..
+        } = &event
+        {
+            let old_workers = std::mem::take(&mut self.old_workers);
+            self.rollout
+                .program_exited(cause.out_of_memory.map_or(0, |_| old_workers));
         }
         let current = self.configuration.current();
         if let Event::Started { job: Hook::Run, .. } = event {

@@ -169,6 +169,11 @@ impl Service {
         self.lifecycle.awaited_confirmation()
     }
 
+    /// See [`Lifecycle::awaited_refusal`](kubesup_lifecycle::Lifecycle::awaited_refusal).
+    pub fn awaited_refusal(&self) -> Option<Duration> {
+        self.lifecycle.awaited_refusal()
+    }
+
     /// Returns the time from which evidence of the program's startup counts, if a reload waits for it.
     pub fn awaited_startup(&self) -> Option<Duration> {
         self.lifecycle.awaited_startup()
@@ -233,10 +238,14 @@ impl Service {
         }
         let handover = match self.rollout.handover_during_check(&self.configuration) {
             Some(handover) if !self.is_ending() => handover,
+            _ if self.old_workers > 0 => {
+                self.rollout.handover(self.is_ending()).unwrap_or_default()
+            }
             _ => self.rollout.handover(self.is_ending())?,
         };
         Some(HandoverRecord {
             handover,
+            old_workers: self.old_workers,
             pod: self.observer.observed().pod.as_ref()?.uid.clone(),
             image: self.configuration.image().to_owned(),
         })

@@ -96,7 +96,7 @@ impl Jobs {
                 forwarding: Forwarding::Deferred,
             },
             format: format(Hook::Check, &write.settings),
-            text_watch: None,
+            text_watches: Vec::new(),
             user: context.user.clone(),
             group_role: GroupRole::Background,
         })

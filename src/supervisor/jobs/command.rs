@@ -80,7 +80,10 @@ impl Jobs {
         let mut env = self.environment_of(&service.package.metadata, from_objects);
         env.extend(changed);
         env.extend(stop_reason);
-        let text_watch = self.text_watch(settings).filter(|_| job == Hook::Run);
+        let text_watches = match job {
+            Hook::Run => self.text_watches(settings),
+            _ => Vec::new(),
+        };
         Some(ProcessSpec {
             program,
             args,
@@ -90,7 +93,9 @@ impl Jobs {
             stdin: stdin(job, run, settings),
             output: match (job, settings.tty, settings.output) {
                 (Hook::Run, true, _) => OutputMode::Terminal,
-                (Hook::Run, false, Output::Inherit) if text_watch.is_none() => OutputMode::Inherit,
+                (Hook::Run, false, Output::Inherit) if text_watches.is_empty() => {
+                    OutputMode::Inherit
+                }
                 (Hook::Run, false, _) => OutputMode::Pipe,
                 _ => OutputMode::Logged {
                     stdout: log("stdout"),
@@ -104,7 +109,7 @@ impl Jobs {
                 },
             },
             format: format(job, settings),
-            text_watch,
+            text_watches,
             user: user.clone(),
             group_role: if job == Hook::Run {
                 GroupRole::Program

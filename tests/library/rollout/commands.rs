@@ -27,6 +27,7 @@ fn failed() -> Record {
         cause: kubesup_rollout::Cause::Exit,
         pod: "demo-2".to_owned(),
         reason: "health check failed\u{1b}[2J\nforged".to_owned(),
+        old_workers: 0,
     };
     Record {
         stage: Stage::Failed(failure),

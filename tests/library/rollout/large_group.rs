@@ -120,6 +120,7 @@ fn member_skips_versions_but_observes_failure() {
         pod: "demo-0".to_owned(),
         reason: "the program exited".to_owned(),
         cause: Cause::Exit,
+        old_workers: 0,
     });
     let before = watches(&group);
     group.store(failed.clone());

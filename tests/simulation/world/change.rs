@@ -263,6 +263,7 @@ impl World {
             pod: "web-000".into(),
             reason: "forged".into(),
             cause: Cause::Exit,
+            old_workers: 0,
         });
         self.stored_copies = [(
             kubesup_rollout::stored_copy_key(forged.id()),

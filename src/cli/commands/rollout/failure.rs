@@ -276,6 +276,9 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
             format!("Replace no Pod before you have read {RECOVERY_STEPS}."),
         ]);
     }
+    if failure.cause == Cause::Reload && group.startup_change.is_some() {
+        return Some(needs_new_pod(report, group, failure));
+    }
     let pod = &failure.pod;
     let members = &report.summary.members;
     let outcome = if is_rolling_back(report) {
@@ -340,14 +343,16 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         ));
         lines.push("If it is the cause, fix it first, because new Pods may not start.".to_owned());
     }
-    let read = report.owner.object().map(|it| &it.workload.reference);
-    let workload = match read.or(group.workload.as_ref()) {
-        // Any member can write a name to the state, so a command must not contain arbitrary text.
-        Some(reference) if is_name(&reference.name) => {
-            format!(" {}", workload::argument(reference))
-        }
-        _ => String::new(),
-    };
+    let workload = workload_argument(report, group);
+    if failure.old_workers > 0 {
+        lines.extend([
+            format!("The likely cause is the memory of {} old worker processes, and not the edit.", failure.old_workers),
+            "After each reload, the old workers keep running until their connections close.".to_owned(),
+            "Limit their lifetime as the program's recipe describes, or raise the container's memory limit.".to_owned(),
+            format!("To try the edit again, run kubesup rollout retry{workload}."),
+        ]);
+        return Some(lines);
+    }
     lines.push("Fix or revert the ConfigMap.".to_owned());
     // Once the Pods are replaced, no member can dispute a forged failure.
     if report.details.denies_attempt || members.iter().all(|it| it.name != *pod) {
@@ -373,6 +378,32 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         lines.extend(live_file_advice(report));
     }
     Some(lines)
+}
+
+/// Describes an edit that needs a restart, and that a Deployment's only Pod has not attempted.
+fn needs_new_pod(report: &Report, group: &Group, failure: &Failure) -> Vec<String> {
+    let edited = edited(report.changed_keys().as_deref(), group);
+    let workload = workload_argument(report, group);
+    vec![
+        format!(
+            "The edit to {edited} was not applied: {}.",
+            failure.reason.trim_end_matches('.')
+        ),
+        "The program still runs the previous configuration.".to_owned(),
+        format!("To apply the edit in a new Pod, run kubectl rollout restart{workload}."),
+    ]
+}
+
+/// Returns a space and the workload's argument for a command, or nothing if the workload is unknown.
+fn workload_argument(report: &Report, group: &Group) -> String {
+    let read = report.owner.object().map(|it| &it.workload.reference);
+    match read.or(group.workload.as_ref()) {
+        // Any member can write a name to the state, so a command must not contain arbitrary text.
+        Some(reference) if is_name(&reference.name) => {
+            format!(" {}", workload::argument(reference))
+        }
+        _ => String::new(),
+    }
 }
 
 /// Returns the [`cause_lines`] of a failure in the state, which can outlive the Pod and its log.

@@ -144,6 +144,7 @@ impl Report {
     pub(super) fn lines(&self, elapsed: Duration) -> Vec<String> {
         let mut lines = self.warning_lines();
         lines.extend(self.unusual_canary());
+        lines.extend(self.restart_cause());
         if let Some(pod) = &self.details.unready
             && elapsed >= pod.diagnosis.condition.normal_duration()
         {
@@ -157,6 +158,23 @@ impl Report {
         }
         lines.push(self.progress());
         lines
+    }
+
+    /// Returns the setting because of which the latest revision restarts the programs.
+    fn startup_change(&self) -> Option<&str> {
+        let group = self.summary.group.as_ref()?;
+        group
+            .startup_change
+            .as_deref()
+            .filter(|_| group.target == self.latest.id())
+    }
+
+    /// Returns why the latest revision restarts the programs instead of reloading them.
+    pub(super) fn restart_cause(&self) -> Option<String> {
+        let (latest, setting) = (self.latest.id(), printable::line(self.startup_change()?));
+        Some(format!(
+            "revision {latest} needs a restart, because a reload cannot apply {setting}"
+        ))
     }
 
     /// Returns why the latest revision has no canary, or why its canary restarts.
@@ -485,6 +503,7 @@ impl Report {
             "stable": group.map(|group| group.stable),
             "promoted": group.is_some_and(|group| group.stage == Stage::Promoted),
             "failure": failure,
+            "startup_change": self.startup_change(),
             "members": members.collect::<Vec<_>>(),
             "errors": self.warnings(),
         });

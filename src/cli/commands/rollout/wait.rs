@@ -64,7 +64,11 @@ pub(super) async fn wait(
         message = failure::lines(&report);
     }
     if let Some(lines) = message {
-        print_new(report.warning_lines(), &mut printed)?;
+        let notes = report
+            .warning_lines()
+            .into_iter()
+            .chain(report.restart_cause());
+        print_new(notes.collect(), &mut printed)?;
         print_failure(&lines);
         return Ok(EXIT_FAILURE);
     }

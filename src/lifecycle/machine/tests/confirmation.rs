@@ -108,7 +108,7 @@ fn missing_confirmation_fails_reload_at_timeout() {
         let Some(Notice::ReconfigureFailed { error, .. }) = life.notified.last() else {
             panic!("{method:?}: {:?}", life.notified);
         };
-        assert!(error.is_confirmation_timeout());
+        assert!(error.is_refusal());
         assert_eq!(
             error.to_string(),
             "the program did not confirm the reload: waited 60s for a new worker process"
@@ -130,7 +130,7 @@ fn failed_hook_does_not_wait_for_confirmation() {
     assert_eq!(life.machine.awaited_confirmation(), None);
     assert!(matches!(
         life.notified.last(),
-        Some(Notice::ReconfigureFailed { error, .. }) if !error.is_confirmation_timeout()
+        Some(Notice::ReconfigureFailed { error, .. }) if !error.is_refusal()
     ));
 }
 

@@ -39,6 +39,14 @@ pub async fn new_worker(main: i32, since: Instant) {
     }
 }
 
+/// Returns the number of workers of the process `main` that started before `since`.
+pub async fn old_workers(main: i32, since: Instant) -> usize {
+    let first = ticks(clock::boot().saturating_sub(since.elapsed()));
+    let scan = move || workers(main).iter().filter(|it| it.started < first).count();
+    let count = Blocking::spawn("workers", scan).wait().await;
+    count.and_then(Result::ok).unwrap_or_default()
+}
+
 fn ticks(since_boot: Duration) -> u64 {
     u64::try_from(since_boot.as_nanos() / TICK.as_nanos()).unwrap_or(u64::MAX)
 }

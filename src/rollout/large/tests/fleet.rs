@@ -104,6 +104,7 @@ impl Fleet {
             rejection: None,
             warnings: Vec::new(),
             rows: BTreeMap::new(),
+            startup_change: None,
         };
         let waves = Waves::new(era(), &group, workload.clone());
         let mut fleet = Fleet {

@@ -25,6 +25,7 @@ fn fail(fleet: &mut Fleet) {
         pod: "agent-2".into(),
         reason: "error".into(),
         cause: Cause::Health,
+        old_workers: 0,
     });
     fleet.state = fleet.state.with_stage_of(group);
 }

@@ -150,6 +150,7 @@ impl Member {
             needs_peers: self.local.needs_peers,
             rejection: self.rejection_of(row, old.map(|it| (it.row, it.rejection.as_ref()))),
             warnings,
+            startup_change: self.startup_change(row.revision),
             secret_names: self.local.secret_names.to_vec(),
             ..Report::new(waves.era, row)
         })

@@ -79,6 +79,7 @@ impl Member {
             (local.applied, local.wants_restart) = (None, false);
             (local.load, local.rejection) = (Load::Pending, None);
             local.warnings.clear();
+            local.startup_change = None;
         }
         self.local = local;
     }

@@ -332,6 +332,7 @@ impl SimMember {
                     pod: String::new(),
                     reason: String::new(),
                     cause: Cause::Health,
+                    old_workers: 0,
                 });
                 Some(self.write(view.state.with_stage_of(group)))
             }

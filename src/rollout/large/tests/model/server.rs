@@ -55,6 +55,7 @@ pub fn group(stage: Stage) -> Group {
         rejection: None,
         warnings: Vec::new(),
         rows: BTreeMap::new(),
+        startup_change: None,
     }
 }
 

@@ -1,0 +1,172 @@
+//! Parses the `restart-if-changed` setting, which describes the text that a program reads only at startup.
+
+mod select;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+pub use select::{StartupChange, StartupLines};
+
+use crate::LinePattern;
+
+/// The rules of `restart-if-changed`. The default has none.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RestartRules {
+    /// The value of the setting, in lowercase.
+    source: Arc<str>,
+    sections: Arc<[Section]>,
+}
+
+/// The rules from one `files:` line to the next.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Section {
+    files: Globs,
+    ignored: Vec<LinePattern>,
+    rules: Vec<Rule>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Rule {
+    Settings(Globs),
+    Text(LinePattern),
+    Always(LinePattern),
+}
+
+/// A list such as `a, b*, !bc`. A list that only excludes, or is empty, includes every other name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Globs {
+    included: Option<LinePattern>,
+    excluded: Option<LinePattern>,
+}
+
+/// An invalid line of the setting.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {cause}")]
+pub struct RestartRuleError {
+    /// The number of the line, from 1.
+    pub line: usize,
+    cause: String,
+}
+
+impl RestartRules {
+    /// Parses `none`, or one rule on each line. Skips blank lines, and lines that start with `#`.
+    pub fn parse(text: &str) -> Result<RestartRules, RestartRuleError> {
+        if text.trim() == "none" {
+            return Ok(RestartRules::default());
+        }
+        let mut sections = Vec::new();
+        let mut section = Section::default();
+        let mut last = 1;
+        for (line, rule) in (1..).zip(text.lines().map(str::trim)) {
+            if rule.is_empty() || rule.starts_with('#') {
+                continue;
+            }
+            if rule.starts_with("files:") && section != Section::default() {
+                sections.push(std::mem::take(&mut section).finish(last)?);
+            }
+            section
+                .add(rule)
+                .map_err(|cause| RestartRuleError { line, cause })?;
+            last = line;
+        }
+        sections.push(section.finish(last)?);
+        Ok(RestartRules {
+            source: text.to_ascii_lowercase().into(),
+            sections: sections.into(),
+        })
+    }
+}
+
+impl Section {
+    fn add(&mut self, rule: &str) -> Result<(), String> {
+        let (kind, value) = rule.split_once(':').unwrap_or_default();
+        let value = value.trim();
+        match kind {
+            "files" => self.files = Globs::files(value)?,
+            "settings" => self.rules.push(Rule::Settings(Globs::settings(value)?)),
+            "text" => self.rules.push(Rule::Text(LinePattern::parse(value)?)),
+            "always" => self.rules.push(Rule::Always(LinePattern::parse(value)?)),
+            "ignore" => self.ignored.push(LinePattern::parse(value)?),
+            _ => {
+                return Err(format!(
+                    "invalid rule {rule:?}: expected settings:NAME,…, text:REGEX, always:REGEX, ignore:REGEX or \
+                     files:GLOB,…, or only the word none"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Rejects a section that selects nothing, whose `files:` line is probably after its rules.
+    fn finish(self, line: usize) -> Result<Section, RestartRuleError> {
+        if self.rules.is_empty() {
+            let cause = "expected a settings:, text: or always: rule after this line".to_owned();
+            return Err(RestartRuleError { line, cause });
+        }
+        Ok(self)
+    }
+}
+
+impl Globs {
+    /// Parses globs that match the last components of a path.
+    fn files(list: &str) -> Result<Globs, String> {
+        Globs::parse(list, "(?:^|/)", |glob| {
+            let path = crate::path::check(&glob.replace('*', "a"));
+            path.map_err(|_| {
+                format!("invalid file {glob:?}: expected a name such as app.conf or *.conf")
+            })
+        })
+    }
+
+    fn settings(list: &str) -> Result<Globs, String> {
+        Globs::parse(list, "(?i)^", |glob| {
+            if glob.is_empty() || !glob.bytes().all(|it| it == b'*' || is_name_byte(it)) {
+                return Err(format!(
+                    "invalid name {glob:?}: expected letters, digits, _, ., - and *; separate names with commas, or \
+                     use a text: rule"
+                ));
+            }
+            Ok(())
+        })
+    }
+
+    fn parse(
+        list: &str,
+        start: &str,
+        check: impl Fn(&str) -> Result<(), String>,
+    ) -> Result<Globs, String> {
+        let (mut included, mut excluded) = (Vec::new(), Vec::new());
+        for item in list.trim_end_matches(',').split(',').map(str::trim) {
+            let (globs, glob) = match item.strip_prefix('!') {
+                Some(glob) => (&mut excluded, glob),
+                None => (&mut included, item),
+            };
+            check(glob)?;
+            globs.push(match glob {
+                "*" => "[^/]+".to_owned(),
+                _ => regex::escape(glob).replace(r"\*", "[^/]*"),
+            });
+        }
+        let compile = |globs: Vec<String>| {
+            let expression = format!("{start}(?:{})$", globs.join("|"));
+            (!globs.is_empty())
+                .then(|| LinePattern::parse(&expression))
+                .transpose()
+        };
+        Ok(Globs {
+            included: compile(included)?,
+            excluded: compile(excluded)?,
+        })
+    }
+
+    fn contains(&self, name: &[u8]) -> bool {
+        self.included.as_ref().is_none_or(|it| it.is_match(name))
+            && !self.excluded.as_ref().is_some_and(|it| it.is_match(name))
+    }
+}
+
+/// Returns whether the name of a setting can contain this byte.
+fn is_name_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)
+}
