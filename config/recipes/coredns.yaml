@@ -11,18 +11,22 @@ command: [/coredns, -conf, "{{file}}"]
 health-check: tcp://pod-ip:{{port}}
 reconfigure: signal:USR1
 reconfigure-confirm: 'line:^\[INFO\] Reloading complete$'
-reconfigure-error: '^\[(ERROR\] (Restart failed|SIGUSR1)|PANIC\] Restart): '
+reconfigure-error: '^\[(ERROR\] (Restart failed|SIGUSR1|Failed to start metrics handler): |PANIC\] Restart: |WARNING\] plugin/file: Failed to open "open )'
+# A reload hides the error if ready cannot open its port, and does not start the certificate management of acme again.
 restart-if-changed: |
+  files: {{name}}, *.conf, *.server, *.override
   ignore: [ \t]*#.*
-  text: (^|\{[ \t]*)(?<name>proxyproto|pprof)\b[^{}\n]*(\{[^}]*\})?
+  text: (^|\{[ \t]*)(?<name>proxyproto|pprof|ready)([ \t]+[^{}\n]*(\{[^}]*\})?|$)
   settings: runtime_metrics
-  always: ^(?<name>acme)\b
+  always: ^(?<name>acme)[ \t]+[^{\s]
 example: {image: coredns/coredns, file: Corefile}
 tested-version: 1.15.0
-reload-cost: A reload empties the cache.
+reload-cost: >-
+  A reload empties the cache, and closes the open TCP connections. Ten reloads failed 3 of 21,000 queries over TCP, and
+  none of 44,000 over UDP.
 notes: |
   CoreDNS has no command that tests a file. It rejects an invalid file during the reload, and keeps the previous
   configuration.
 
   Omit the `reload` plugin, which would load an edit without kubesup. For a zone file, add a flag such as
-  `--file db.example`, and refer to the file as `/etc/coredns/db.example`.
+  `--file db.example`, and refer to the file as `/etc/coredns/db.example`. End the name of an imported file in `.conf`.

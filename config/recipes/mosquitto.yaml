@@ -18,13 +18,14 @@ check: sh check.sh {{file}}
 reconfigure: signal:HUP
 # Mosquitto prints this line before it reads the file. Only the error pattern can detect a refusal.
 reconfigure-confirm: 'line:^([\[\d][\]\dTZ :./+-]*: )?Reloading config\.$'
-reconfigure-error: '^([\[\d][\]\dTZ :./+-]*: )?(Error: (Unknown configuration variable|It is not currently possible|Invalid (\S+ value|bridge configuration)|Empty \S+ value|Duplicate \S+ value|Unable to open (pw|acl_|psk_)file)|Error (found at|opening (password|acl|psk) file|when reloading certificate)|(password|acl)-file: Error:)'
+reconfigure-error: '^([\[\d][\]\dTZ :./+-]*: )?(Error: (Unknown configuration variable|It is not currently possible|Invalid (\S+ value|bridge configuration)|Empty \S+ value|Duplicate \S+ value|Invalid line in acl_file|Unable to open (pw|acl_|psk_)file)|Error (found at|opening (password|acl|psk) file|when reloading certificate)|(password|acl)-file: Error:)'
 # The list has what a reload applies. It omits the paths of the password, ACL and PSK files, because 2.0 ignores their
-# removal from a listener. Each reload of 2.0 resets the limits in the last rule.
+# removal from a listener. Each reload of 2.0 resets three limits, and fails if a listener has its own ID prefix.
 restart-if-changed: |
   files: {{name}}, *.conf, !acl*, !*.acl.conf, !*-acl.conf, !*_acl.conf, !passw*
-  settings: *, !allow_anonymous, !allow_zero_length_clientid, !allow_duplicate_messages, !auto_id_prefix, !autosave_interval, !autosave_on_changes, !clientid_prefixes, !connection_messages, !log_dest, !log_facility, !log_timestamp, !log_timestamp_format, !log_type, !message_size_limit, !persistent_client_expiration, !queue_qos0_messages, !sys_interval, !upgrade_outgoing_qos
+  settings: *, !allow_anonymous, !allow_zero_length_clientid, !allow_duplicate_messages, !autosave_interval, !autosave_on_changes, !clientid_prefixes, !connection_messages, !log_dest, !log_facility, !log_timestamp, !log_timestamp_format, !log_type, !message_size_limit, !persistent_client_expiration, !queue_qos0_messages, !sys_interval, !upgrade_outgoing_qos
   always: ^(?<name>max_connections|max_qos|maximum_qos|max_topic_alias) +\d
+  always: (?s)^per_listener_settings +true.*^(?<name>auto_id_prefix)\b
 scripts:
   check.sh: |
     #!/bin/sh
@@ -42,12 +43,13 @@ scripts:
       exit 1
     }
 
-    # Parse every line. The unknown setting stops the broker before it opens anything.
+    # Parse every line. The unknown setting stops the broker before it opens anything. 2.1 would delete a pid_file.
     file=$1
-    { cat "$file" && printf '\nend-of-check\n'; } >"$dir/copy" || exit
+    { sed 's/^ *pid_file .*//' "$file" && printf '\nend-of-check\n'; } >"$dir/copy" || exit
     load 'Unknown configuration variable .end-of-check'
 
-    # Load the passwords, ACLs and certificates. Unix sockets replace the ports, and the last one cannot be opened.
+    # Load the passwords, ACLs and certificates. Unix sockets replace the ports. The last one cannot be opened, so the
+    # broker exits before it starts a bridge.
     awk -v dir="$dir" '
       function copy(path,  list, name) {
         while ((getline <path) > 0) {
@@ -57,7 +59,7 @@ scripts:
             while ((list | getline name) > 0) copy(name)
           } else if ($1 == "listener") print "listener 0 " dir "/" ++count
           else if ($1 ~ /^(per_listener_settings|user|(password|acl|psk)_file|psk_hint|require_certificate)$/) print
-          else if ($1 ~ /^((ca|cert|key|crl|dhparam)file|capath|ciphers.*|tls_.*)$/) print
+          else if ($1 ~ /^((ca|cert|key|crl|dhparam)file|capath|ciphers.*|tls_.*|connection|address(es)?|topic)$/) print
         }
       }
       BEGIN { copy(ARGV[1]); print "log_type all\nlistener 0 /dev/null/end-of-check" }' "$file" >"$dir/copy"
@@ -65,8 +67,8 @@ scripts:
 required-lines: |
   listener 1883
 example: {image: "eclipse-mosquitto:2.0", file: mosquitto.conf}
-tested-version: 2.0.11
-reload-cost: Clients stay connected, unless the new files no longer admit them.
+tested-version: 2.0.20
+reload-cost: Clients stay connected, unless the new files no longer admit them. Five reloads failed none of 14,000 requests.
 notes: |
   The project runs a single broker, because Mosquitto does not share messages between brokers. The check finds typos, and
   also a missing certificate, password file or ACL file.

@@ -25,7 +25,10 @@ restart-if-changed: |
   text: (?i)^"?(?<name>cluster|gateway|leafnodes|leaf|websocket|ws|mqtt|jetstream|resolver|auth_callout)"?(\s*[:=]?\s*\{([^{}]|\{([^{}]|\{[^{}]*\})*\})*\}|[ \t:=].*)
 example: {image: "nats:alpine", file: nats-server.conf}
 tested-version: 2.9.10
-reload-cost: Clients stay connected.
+reload-cost: >-
+  Clients stay connected. During five reloads, each of 30 subscribers got all 1,900 messages. However, NATS 2.9 can drop a
+  message for a new subscriber at that moment, or skip a subject mapping.
 notes: |
   The project runs a single server, because servers share messages only in a cluster. The image declares no volume. If
-  you enable JetStream, add a claim for its `store_dir` to the StatefulSet.
+  you enable JetStream, add a claim for its `store_dir` to the StatefulSet. Do not set `log_file` or `syslog`, because
+  kubesup reads the result of a reload from stderr.

@@ -11,19 +11,21 @@ health-check: tcp://pod-ip:{{port}}
 check: sh check.sh {{file}}
 # psql needs no password, because it connects through the Unix socket as the user that runs PgBouncer.
 reconfigure: exec:psql -h /tmp -p {{port}} -U pgbouncer -c RELOAD pgbouncer
-reconfigure-error: '^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] (ERROR (invalid value .* in configuration|syntax error in configuration|TLS configuration could not be reloaded|could not open (auth_file|(hba|ident) config file)|broken auth file|(username|password) too long in auth file)|WARNING (config file loading failed|could not parse (hba|ident) config line|losing forced user))'
-# The list has what a reload applies. It omits settings whose removal a reload ignores, such as auth_user. That also
-# applies to the names in [users] and to the database *. Values that can be lists are ignored with their whole line.
+reconfigure-error: '^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] (ERROR ((invalid (value|section) .*|syntax error) in configuration|TLS (setup failed|configuration could not be reloaded)|could not open (auth_file|(hba|ident) config file)|broken auth file|(username|password) too long in auth file)|WARNING (config file loading failed|could not parse (hba|ident) config line|losing forced user))'
+# The first section lists what a reload applies. It omits settings whose removal a reload ignores, such as auth_user, and
+# skips the whole line of a value that can be a list. A reload also cannot remove a name from [users], or the database *.
 restart-if-changed: |
   files: {{name}}, *.ini
-  ignore: ^\[(databases|peers)\].*(\n[^\[].*)*
-  ignore: [ \t]*=[ \t]*(pool_mode|pool_size|reserve_pool_size|max_user_\w+|\w+_timeout)[ \t]*=.*
+  ignore: ^\[(databases|users|peers)\].*(\n[^\[].*)*
+  ignore: ^[^=\n]+=(.*[ \t])?(host|port|dbname)[ \t]*=.*
   ignore: ^(admin_users|stats_users|ignore_startup_parameters|auth_query|server_check_query|server_reset_query|login_notify_message|(client|server)_tls_(ciphers|protocols))[ \t]*=.*
   settings: *, !auth_type, !auth_hba_file, !application_name_add_host, !pool_mode, !default_pool_size, !min_pool_size, !reserve_pool_size, !max_client_conn, !max_db_connections, !max_db_client_connections, !max_user_connections, !max_user_client_connections, !max_packet_size, !max_prepared_statements, !*_timeout, !query_wait_notify, !server_check_delay, !server_fast_close, !server_lifetime, !server_login_retry, !server_reset_query_always, !server_round_robin, !client_tls_*, !server_tls_*, !dns_max_ttl, !dns_nxdomain_ttl, !log_connections, !log_disconnections, !log_pooler_errors, !log_stats, !sbuf_loopcnt, !tcp_keep*
   files: {{name}}, *.ini
-  text: ^'?(?<name>\*)'?[ \t]*=
-  text: ^(?<name>%include)[ \t].*
-# Since version 1.23, SIGTERM waits until every client has disconnected. SIGINT waits only for the transactions.
+  ignore: [ \t]*=.*
+  text: ^\[(?<name>users)\](\n[^\[].*)+
+  text: ^'?\*
+  text: ^%(?<name>include)[ \t].*
+# Since version 1.23, SIGTERM waits until every client has disconnected. SIGINT waits only for the server connections in use.
 stop-signal: INT
 scripts:
   check.sh: |
@@ -44,9 +46,12 @@ required-lines: |
   auth_file = /etc/secrets/userlist.txt
 example: {image: edoburu/pgbouncer, file: pgbouncer.ini}
 tested-version: 1.18.0
-reload-cost: Clients stay connected, and keep their sessions.
+reload-cost: Clients stay connected, and keep their sessions. Four reloads failed none of 6,000 new connections.
 notes: |
   [Put `userlist.txt` in a Secret](#add-a-password), and do not write a password in the `[databases]` section.
 
   The check finds typos, and also a missing `auth_file` or certificate. Neither it nor the health check connects to
   PostgreSQL, so kubesup does not notice a wrong host in `[databases]`.
+
+  PgBouncer cannot remove `user=` from a database during a reload, so that edit fails. Apply it with
+  `kubectl rollout restart`.

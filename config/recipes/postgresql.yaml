@@ -13,7 +13,7 @@ env:
   PGDATA: /var/lib/postgresql/data/pgdata
   POSTGRES_PASSWORD_FILE: /etc/secrets/password
 command: [docker-entrypoint.sh, postgres, -c, "config_file={{file}}"]
-health-check: exec:pg_isready -h 127.0.0.1 -p {{port}}
+health-check: exec:pg_isready -h 127.0.0.1 -p {{port}} -U postgres
 # This parses the whole file. With -D /, it also works before the data directory exists.
 check: postgres -C port -D / -c config_file={{file}}
 reconfigure: restart
@@ -22,11 +22,12 @@ stop-signal: INT
 required-lines: |
   listen_addresses = '*'
 example: {image: "postgres:17", file: postgresql.conf}
-tested-version: "15"
+tested-version: "18.6"
 reload-cost: Each edit closes all connections.
 notes: |
   Before you deploy the project, [add the superuser's password](#add-a-password) as the file `password`.
 
   A reload would skip common settings, such as `shared_buffers` and `max_connections`, so each edit restarts PostgreSQL.
-  The check rejects a typo first, and the database keeps running. If PostgreSQL cannot start with a valid file, kubesup
-  restores the previous file.
+  The check rejects a typo in `postgresql.conf` first, and the database keeps running. The check does not read
+  `pg_hba.conf`, libraries or certificates. If PostgreSQL cannot start because of those, kubesup restores the previous
+  files.

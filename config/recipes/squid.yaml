@@ -10,10 +10,10 @@ storage: none
 # The image's entrypoint does not pass signals to Squid. The first command creates the directories of a cache_dir.
 command: [sh, -c, 'squid -N -z -f "$0" && exec squid -N -d 1 -f "$0"', "{{file}}"]
 health-check: tcp://pod-ip:{{port}}
-check: squid -k parse -f {{file}}
+check: sh check.sh {{file}}
 reconfigure: signal:HUP
 reconfigure-confirm: 'line:^\d{4}/\d\d/\d\d [\d:.]+( kid\d+)?\| Accepting [\w -]+ connections at '
-reconfigure-error: '^\d{4}/\d\d/\d\d [\d:.]+( kid\d+)?\| (FATAL: |(ERROR: )?(\S+ )?Cannot bind socket FD )'
+reconfigure-error: '^\d{4}/\d\d/\d\d [\d:.]+( kid\d+)?\| (FATAL: |\S+\(\d+\): unrecognized: |ERROR: (unrecognized directive|Can not open file )|(ERROR: )?(commBind )?Cannot bind socket FD \d+ to \S+:\d+: )'
 restart-if-changed: |
   files: {{name}}, *.conf
   ignore: [ \t]+#.*
@@ -21,15 +21,31 @@ restart-if-changed: |
   settings: cache_dir, cache_mem, cache_swap_state, cache_swap_log, cache_replacement_policy, memory_replacement_policy, memory_cache_shared, shared_memory_locking, shared_transient_entries_limit, collapsed_forwarding_shared_entries_limit, store_dir_select_algorithm, store_avg_object_size, store_objects_per_bucket, digest_*
   settings: https_port, ssl_engine, sslproxy_session_cache_size, include, if, else, endif
   text: ^(?<name>auth_param)[ \t]+\w+[ \t]+program\b
+scripts:
+  check.sh: |
+    #!/bin/sh
+    output=$(squid -k parse -f "$1" 2>&1)
+    status=$?
+    # Squid accepts a missing ACL file, and leaves that ACL empty.
+    case $output in *"| ERROR: Can not open file "*) status=1 ;; esac
+    # Squid repeats each line of the file, which would hide the error.
+    echo "$output" | grep -F '| ' | grep -vE '\| (Processing|Startup|Initializing|Not currently OK|storeDirWrite)'
+    exit $status
 required-lines: |
   http_port 3128
   pid_filename none
+  max_filedescriptors 16384
   cache_log /dev/null
   access_log stdio:/dev/stdout
   shutdown_lifetime 5 seconds
 example: {image: ubuntu/squid, file: squid.conf}
 tested-version: "5.7"
-reload-cost: Squid closes its port during a reload, and refuses new connections in that time.
+reload-cost: >-
+  Squid closes its port while it reads the files, and refuses new connections in that time. With a short file, that took
+  13 to 26 ms. Open connections and the cache stay.
 notes: |
-  Squid always waits for the whole `shutdown_lifetime` before it exits, and then aborts the remaining requests. Keep that
-  time below the Pod's grace period. Squid runs as a single process, so `workers` has no effect.
+  Squid always waits for the whole `shutdown_lifetime` before it exits, and then aborts the remaining requests. Set it to
+  the duration of your longest request, and keep it below the Pod's grace period. Without `max_filedescriptors`, Squid
+  allocates memory for as many files as the container may open.
+
+  Squid runs as a single process, so `workers` has no effect. A new Pod starts with an empty cache.

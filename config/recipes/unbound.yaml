@@ -29,7 +29,9 @@ required-lines: |
     control-interface: /var/unbound/control.sock
 example: {image: klutchell/unbound, file: unbound.conf}
 tested-version: 1.17.1
-reload-cost: A reload closes open TCP connections.
+reload-cost: >-
+  A reload closes the open TCP connections, and delays queries by up to 0.2 seconds. Five reloads failed 3 of 4,700 queries
+  over TCP, and none of 21,000 over UDP.
 notes: |
   Also add an `access-control` line for your clients. To run one resolver on each node, see
   [Run a node agent](../how-to/run-a-node-agent.md).
