@@ -13,14 +13,21 @@ reconfigure: exec:caddy reload --force --config {{file}}
 # A reload keeps the log writers, the QUIC listeners and the certificate cache. `caddy reload` connects to the admin
 # address of the new file. A user of `basic_auth` can also be named `admin`.
 restart-if-changed: |
-  ignore: (^|[ \t]+)#([^"\n]|"[^"\n]*")*$
+  files: !*.html, !*.js, !*.css, !*.txt
+  ignore: [ \t]+#([^"\n]|"[^"\n]*")*$
   ignore: ^basic_?auth\b.*\n(?s:.*?)^\}
-  text: ^(?<name>admin|0rtt|renew_interval|ocsp_interval|ocsp_stapling)[ \t].*
+  text: ^(?<name>admin|storage|0rtt|renew_interval|ocsp_interval|ocsp_stapling)[ \t].*
   text: ^(?<name>output|storage|packet_conn_wrappers)\b.*\{$(?s:.*?)^\}
-  text: ^(?<name>storage)[ \t].*[^{\n]$
   always: ^(?<name>admin)[ \t]+off\b
 example: {image: caddy, file: Caddyfile}
-tested-version: "2.6"
-reload-cost: No request fails.
+tested-version: 2.11.2
+reload-cost: >-
+  A reload can reset a connection that has just been opened: 8 of 9,316 requests failed during 15 reloads. It closes
+  idle keep-alive connections, and by default the WebSockets of a `reverse_proxy`.
 notes: |
   The reload uses Caddy's admin endpoint, which is enabled by default. With `admin off`, every edit restarts Caddy.
+
+  - If Caddy obtains its own certificates, give it a volume at `/data` or a shared `storage`. The image declares no
+    volume, so each new Pod would otherwise request them again.
+  - If Caddy 2.6 can bind only some addresses of the new file, it refuses the reload, but can still serve the new
+    configuration on those addresses.

@@ -10,6 +10,7 @@ chart-command: [docker-php-entrypoint, php-fpm, -y, "{{file}}"]
 health-check: tcp://pod-ip:{{port}}
 check: php-fpm -t -y {{file}}
 reconfigure: signal:USR2
+# PHP-FPM exits if it cannot load the files. An error pattern would add nothing, and a script could imitate that line.
 reconfigure-confirm: 'line:^\[[\w :.-]+\] NOTICE: (pid \d+, \w+\(\), line \d+: )?ready to handle connections$'
 # The master executes itself again, and keeps its sockets and its process attributes.
 restart-if-changed: |
@@ -25,7 +26,13 @@ required-lines: |
   process_control_timeout = 5s
 example: {image: "php:fpm", file: php-fpm.conf}
 tested-version: "8.2"
-reload-cost: No request fails.
+reload-cost: >-
+  None of 4,536 requests failed during 5 reloads. New requests wait until every old worker has exited. With one idle
+  FastCGI connection open, that took the whole `process_control_timeout`.
 notes: |
-  The first two required settings keep PHP-FPM in the foreground, where kubesup can read its log. Without the third, a
-  reload aborts the requests in progress.
+  `daemonize` and `error_log` keep PHP-FPM in the foreground, where kubesup can read its log. Without
+  `process_control_timeout`, a reload aborts the requests in progress. Keep it at least 2 seconds below
+  `reconfigure-timeout`, and keep `log_level` at `notice`.
+
+  A reload also applies `php.ini`. To keep the image's `php-fpm.conf`, pass only a pool's file, such as `--file www.conf`,
+  and add `process_control_timeout` to a `[global]` section of that file.

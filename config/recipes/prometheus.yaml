@@ -15,13 +15,26 @@ reconfigure: signal:HUP
 # The alternatives are the formats of Prometheus 2 and 3.
 reconfigure-confirm: 'line:^(ts=\S+ caller=\S+ level=info|time=\S+ level=INFO source=\S+) msg="Completed loading of configuration file" '
 reconfigure-error: '^(ts=\S+ caller=\S+ level=error|time=\S+ level=ERROR source=\S+) msg="(Error reloading config|Failed to apply configuration)" '
+# A reload leaves the old external labels in the templates of alerts. The labels have arbitrary names, so the second
+# section removes the other top-level blocks and global settings, and compares the rest.
 restart-if-changed: |
   files: {{name}}
   ignore: [ \t]+#([^"\n]|"[^"\n]*")*$
   settings: rule_query_offset, metric_name_validation_scheme, floats
+  files: {{name}}
+  ignore: [ \t]+#([^"\n]|"[^"\n]*")*$
+  ignore: (?s)^(alerting|otlp|remote_\w+|rule_files|runtime|scrape_config\w+|storage|tracing):( *[\[{]|\n).*?(^global:|\z)
+  ignore: ^(- |(scrape_\w+|evaluation_interval|query_log_file|\w+_limit|keep_dropped_targets):).*\n
+  text: (?s)\bexternal_labels\b.*
 example: {image: prom/prometheus, file: prometheus.yml}
 tested-version: "2.42"
-reload-cost: No query fails.
+reload-cost: None of 2,607 queries failed during 5 reloads, and idle connections stayed open.
 notes: |
-  For each file of rules, add a flag such as `--file rules.yml`, and list the file in `rule_files` with a relative path.
-  The check and the rollback then include the rules.
+  The project runs a single Pod, with a claim for its data. For each file of rules, add a flag such as
+  `--file rules.yml`, and list the file in `rule_files` with a relative path. The check and the rollback then include
+  the rules.
+
+  kubesup reads the confirmation from the log, so keep the default level and format. Otherwise, run Prometheus with
+  `--web.enable-lifecycle`, and use `--reconfigure http://:9090/-/reload`, which needs no confirmation.
+
+  The storage path and other flags are in `statefulset.yaml`. A change there replaces the Pod.

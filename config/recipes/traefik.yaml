@@ -5,14 +5,16 @@ files:
   dynamic.yml: /etc/traefik/dynamic.yml
   "*": /etc/traefik/
 command: [sh, traefik.sh, run, "{{file}}", traefik, "--entrypoints.web.address=:{{port}}",
-  "--entrypoints.traefik.address=127.0.0.1:8082", --ping.manualrouting, --log.nocolor]
+  "--entrypoints.traefik.address=127.0.0.1:8082", --api, --ping.manualrouting, --log.nocolor]
 health-check: http://pod-ip:{{port}}/healthz
 reconfigure: exec:sh traefik.sh reload {{file}} 127.0.0.1:8082
-reconfigure-error: '^\d{4}-\S+ ERR (Error while building configuration |error="([^"\\]|\\.)*" (entryPointName=\S+ )?routerName=\S+@file$)'
+# Traefik keeps its routes after the first error. After the others, it skips one router or certificate.
+reconfigure-error: '^\d{4}-\S+ ERR (Error while (building configuration|creating certificate store) |error=("([^"\\]|\\.)*"|\S+) entryPointName=\S+ routerName=\S+@file$|(EntryPoint doesn.t exist|Router uses a nonexistent certificate resolver) .*@file$|Unable to parse certificate |Error during the build of the default TLS configuration )'
+# A reload applies the whole dynamic configuration, and no line of the static configuration.
 restart-if-changed: |
   files: traefik.yml, traefik.yaml, traefik.toml
   ignore: [ \t]+#([^"\n]|"[^"\n]*")*$
-  settings: *
+  text: ^(?<name>[\w.-]+[ \t]*[:=]|).*
 scripts:
   traefik.sh: |
     #!/bin/sh
@@ -22,7 +24,7 @@ scripts:
     #   traefik.sh reload FILE ADDRESS
     #
     # Traefik logs nothing after a reload, but it loads all files of a directory or none. Each reload therefore adds a
-    # route with a new path to the user's files. Once Traefik serves that route at ADDRESS, it serves those files too.
+    # router with a new name to the user's files. Once the API at ADDRESS shows that router, those files are in effect.
     set -eu
     action=$1 files=$(dirname "$2") dir=${0%/files/*}/var/traefik
     shift 2
@@ -41,14 +43,17 @@ scripts:
     fi
 
     read -r id </proc/sys/kernel/random/uuid
+    path=/api/http/routers/kubesup-$id@file
     cat >"$dir/kubesup-reload.yml" <<END
     http:
       routers:
-        kubesup-reload: {rule: "Path(\`/$id\`)", entryPoints: [traefik], service: ping@internal}
+        kubesup-$id: {rule: "Path(\`$path\`)", entryPoints: [traefik], service: api@internal, priority: 1000000}
     END
     kill -HUP "$(cat "$dir/pid")"
     # kubesup ends the wait if Traefik logs an error, or after reconfigure-timeout.
-    until no_proxy='*' http_proxy= wget -q -O /dev/null "http://$1/$id" 2>/dev/null; do sleep 0.1; done
+    until wget -Y off -q -O - "http://$1$path" 2>/dev/null | grep -q "\"name\":\"kubesup-$id@file\""; do
+      sleep 0.1
+    done
 required-lines: |
   http:
     routers:
@@ -57,6 +62,24 @@ required-lines: |
         service: ping@internal
 example: {image: traefik, file: dynamic.yml}
 tested-version: 3.7.1
-reload-cost: No request fails, and clients stay connected.
+reload-cost: >-
+  None of 6,041 requests failed during 3 reloads, and idle connections stayed open. Traefik applies at most one reload
+  every 2 seconds.
 notes: |
-  Traefik has no test command, and logs nothing after a reload. The recipe's script confirms each reload with a request.
+  Traefik has no test command, and logs nothing after a reload. The recipe's script therefore turns off the file watch,
+  sends `SIGHUP`, and confirms the reload through Traefik's API on localhost. It loads every YAML or TOML file that you
+  pass with `--file`.
+
+  A syntax error leaves the previous routes in effect. An invalid router or certificate also fails the edit, but the
+  first Pod runs without that router or certificate for about 2 seconds. Traefik ignores an unknown top-level key.
+
+  The static configuration is in the flags in `deployment.yaml`. If you add `--file traefik.yml`, Traefik ignores those
+  flags, and each edit of that file restarts it. The file then needs these settings, and no other log format:
+
+  ```yaml
+  entryPoints: {web: {address: ":80"}, traefik: {address: "127.0.0.1:8082"}}
+  providers: {file: {directory: /kubesup/svc/app/var/traefik, watch: false}}
+  api: {}
+  ping: {manualRouting: true}
+  log: {noColor: true}
+  ```
