@@ -15,6 +15,7 @@ mod hashed_name;
 mod host_network;
 mod manifests;
 pub mod rbac;
+mod recipe;
 mod report;
 mod restart_loop;
 mod rollout;
@@ -53,6 +54,7 @@ pub fn check(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = startup::findings(target);
     findings.extend(subject::not_entrypoint(target.subject));
     findings.extend(rollout::findings(target));
+    findings.extend(recipe::findings(target));
     findings.extend(checksum::findings(target));
     findings.extend(hashed_name::findings(target));
     findings.extend(selector::findings(target));

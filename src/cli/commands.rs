@@ -14,12 +14,14 @@ pub mod leader;
 pub mod live;
 mod local_inputs;
 pub mod rbac;
+pub mod recipes;
 pub mod render;
 pub mod rollout;
 mod run;
 mod settings;
 mod suggest;
 mod workload_argument;
+mod yaml_text;
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -57,6 +59,8 @@ pub enum Invocation {
 pub enum Command {
     /// Write a new project.
     Init(Box<init::Arguments>),
+    /// List the recipes, or print one for a chart.
+    Recipes(recipes::Arguments),
     /// Copy directories of an image into volumes.
     Copy(copy::Arguments),
     /// Print the program's configuration.
@@ -82,6 +86,7 @@ impl Command {
         env.start_log(log::WriteMode::Direct)?;
         match self {
             Command::Init(arguments) => block_on(init::init(*arguments)),
+            Command::Recipes(arguments) => recipes::recipes(&arguments).map(|()| 0),
             Command::Copy(arguments) => copy::copy(&arguments).map(|()| 0),
             Command::Config(arguments) => config::config(&arguments, &env).map(|()| 0),
             Command::Render(arguments) => render::render(&arguments, &env).map(|()| 0),
@@ -115,7 +120,9 @@ Examples:
 #[command(name = "kubesup", version, after_help = HELP)]
 enum Cli {
     /// Write a project that runs a program and its configuration files on Kubernetes
-    Init(init::Arguments),
+    Init(Box<init::Arguments>),
+    /// List the programs that init knows, or print the settings of one for a chart
+    Recipes(recipes::Arguments),
     /// Run and supervise a program, and reconfigure it when its configuration changes
     Run(run::RunFlags),
     /// Render a template, or all hooks and configuration files of a package
@@ -164,7 +171,8 @@ impl Cli {
                 Invocation::Client(Command::Render(Box::new(flags.into_arguments(matches)?)))
             }
             Cli::Config(flags) => Invocation::Client(flags.into_command(matches)),
-            Cli::Init(arguments) => Invocation::Client(Command::Init(Box::new(arguments))),
+            Cli::Init(arguments) => Invocation::Client(Command::Init(arguments)),
+            Cli::Recipes(arguments) => Invocation::Client(Command::Recipes(arguments)),
             Cli::Install(flags) => Invocation::Install(flags.directory),
             Cli::Copy(arguments) => Invocation::Client(Command::Copy(arguments)),
             Cli::Check(flags) => {

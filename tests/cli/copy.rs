@@ -71,11 +71,23 @@ fn skips_what_program_could_not_read() {
 #[test]
 fn failure_names_fix() {
     for (script, fix) in [
-        ("touch volumes; ! copy", "mount an emptyDir"),
+        ("touch volumes; ! copy", "mount a writable volume"),
         (r#"! "$0" copy --to inside "$PWD""#, "into itself"),
         (r#"! "$0" copy --to volumes image"#, "an absolute path"),
     ] {
         let output = succeeds(script);
         assert!(output.contains(fix), "{output}");
     }
+}
+
+#[test]
+fn first_copy_to_claim_is_never_repeated() {
+    succeeds(
+        r#"once() { "$0" copy --to volumes --once-into content "$@"; }
+           mkdir -p image $copy/lost+found $copy/.content.partial/stale; echo image >image/seed; chmod 700 image
+           once "$PWD/image"; diff -r image $copy/content; test "$(stat -c %a $copy/content)" = 700
+           echo data >$copy/content/seed; touch image/new
+           once "$PWD/image"; grep -x data $copy/content/seed; test ! -e $copy/content/new
+           once "$PWD/missing"; rmdir volumes$PWD/missing/content"#,
+    );
 }

@@ -5,7 +5,11 @@ mod components;
 mod file;
 mod image;
 mod kind;
+mod own_recipe;
+mod project;
+mod recipe;
 mod secret;
+mod storage;
 
 use std::fs;
 use std::process::Command;

@@ -18,6 +18,10 @@ adds such a container if the program does not start as root.
 The copy keeps symbolic links, permissions and modification times. It keeps the owners if the user
 may set them. The command skips a DIR that does not exist, and files that the user cannot read.
 
+With --once-into, the copy is the initial content of a persistent volume. The command creates a
+subdirectory with the mode and the owner of DIR, which you mount with subPath. If the subdirectory
+exists, the command changes nothing.
+
 Examples:
   # Copy /etc/nginx to /copy/etc/nginx
   kubesup copy --to /copy /etc/nginx";
@@ -35,6 +39,9 @@ pub struct Arguments {
     /// Directory under which each copy has the full path of its DIR
     #[arg(long, value_name = "TARGET")]
     to: PathBuf,
+    /// Subdirectory of each copy that gets the files, unless it already exists
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    once_into: Option<String>,
     /// Absolute path of a directory to copy
     #[arg(value_name = "DIR", required = true, value_parser = parse_directory)]
     directories: Vec<PathBuf>,
@@ -47,10 +54,17 @@ fn parse_directory(text: &str) -> Result<PathBuf, &'static str> {
     Ok(text.into())
 }
 
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() || text.starts_with('.') || text.contains('/') {
+        return Err("expected the name of a directory, such as content");
+    }
+    Ok(text.to_owned())
+}
+
 /// An entry could not be copied.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot copy {} to {}: {cause}; mount an emptyDir with enough space there",
+    "cannot copy {} to {}: {cause}; mount a writable volume with enough space there",
     from.display(),
     to.display()
 )]
@@ -77,7 +91,10 @@ pub fn copy(arguments: &Arguments) -> Result<(), StartError> {
         // The volume's own directory belongs to the kubelet, so it keeps its mode and its owner.
         fs::create_dir_all(&to)
             .map_err(failure(from, &to))
-            .and_then(|()| copy_entries(from, &to))
+            .and_then(|()| match &arguments.once_into {
+                Some(name) => copy_once(from, &to, name),
+                None => copy_entries(from, &to),
+            })
             .map_err(|error| StartError::Unavailable(error.to_string()))?;
     }
     Ok(())
@@ -89,6 +106,25 @@ fn failure(from: &Path, to: &Path) -> impl Fn(io::Error) -> CopyError {
         to: to.to_owned(),
         cause,
     }
+}
+
+/// Copies the directory `from` to `volume/name`, unless that exists. An interrupted copy starts again.
+fn copy_once(from: &Path, volume: &Path, name: &str) -> Result<(), CopyError> {
+    let to = volume.join(name);
+    let failed = failure(from, &to);
+    if fs::exists(&to).map_err(&failed)? {
+        return Ok(());
+    }
+    let partial = volume.join(format!(".{name}.partial"));
+    if fs::symlink_metadata(&partial).is_ok() {
+        fs::remove_dir_all(&partial).map_err(&failed)?;
+    }
+    fs::create_dir(&partial).map_err(&failed)?;
+    // The image's path can be a link to the directory, or may not exist.
+    if let Some(directory) = readable(from, fs::canonicalize(from)).map_err(&failed)? {
+        copy_entry(&directory, &partial)?;
+    }
+    fs::rename(&partial, &to).map_err(&failed)
 }
 
 /// Copies the content of the directory `from` into the existing directory `to`.

@@ -9,7 +9,8 @@ use crate::support::image_tool::with_image;
 use crate::support::package::TestDir;
 
 /// The flags that `--file` needs.
-const RELOAD: &str = "--health-check exec:true --check 'cat app.conf' --reconfigure exec:true";
+const RELOAD: &str = "--health-check exec:true --check 'cat app.conf' --reconfigure exec:true \
+    --reconfigure-confirm exit-status --restart-if-changed none";
 
 /// Creates the project `web`, whose program prints a file and an included file.
 fn project(flags: &str) -> TestDir {
@@ -86,12 +87,26 @@ fn project_without_templates_mentions_no_package_or_values() {
 #[test]
 fn needs_means_to_detect_bad_edit() {
     for (flags, missing) in [
-        ("", &["--health-check", "--check", "--reconfigure"][..]),
-        ("--check t --reconfigure exec:r", &["--health-check"]),
-        ("--health-check exec:h --reconfigure exec:r", &["--check"]),
+        (
+            "",
+            &[
+                "--health-check",
+                "--reconfigure",
+                "--reconfigure-confirm,",
+                "--restart-if-changed",
+            ][..],
+        ),
+        (
+            "--reconfigure http://:1/ --restart-if-changed none",
+            &["--health-check"],
+        ),
+        (
+            "--health-check exec:h --reconfigure exec:r",
+            &["--reconfigure-confirm,", "--restart-if-changed"],
+        ),
         ("--reconfigure restart", &["--health-check"]),
         (
-            "--health-check exec:h --check t --reconfigure signal:HUP",
+            "--health-check exec:h --check t --reconfigure signal:HUP --restart-if-changed none",
             &["--reconfigure-confirm,"],
         ),
     ] {
@@ -110,16 +125,44 @@ fn needs_means_to_detect_bad_edit() {
 }
 
 #[test]
-fn warns_about_unread_file_but_not_about_script() {
-    for (command, is_read) in [("app app.conf", true), ("app", false)] {
+fn check_is_recommended() {
+    for (flag, is_warned) in [
+        ("", true),
+        ("--check none", false),
+        ("--check 'test a'", false),
+    ] {
         let script = format!(
-            "touch app.conf test.sh; kubesup init web --image app --file app.conf --file test.sh \
-               --check 'sh test.sh app.conf' --health-check exec:h --reconfigure exec:r -- {command}"
+            "touch a; kubesup init web --image app --file a --health-check exec:h --reconfigure http://:1/ \
+               --restart-if-changed none {flag} -- app a"
         );
         let (code, output) = bash(&with_image(&json!({})), &script);
-        assert_eq!(code, 0, "{output}");
-        assert_eq!(output.contains("warning:"), !is_read, "{output}");
-        assert_eq!(output.contains("may not read app.conf"), !is_read);
+        assert_eq!(
+            (code, output.contains("warning:")),
+            (0, is_warned),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn asks_for_path_of_unread_file_but_not_of_script() {
+    for (command, status, text) in [
+        ("app app.conf extra.conf", 0, "Created"),
+        (
+            "app app.conf",
+            0,
+            "warning: the program may not read extra.conf",
+        ),
+        ("app", 64, "pass --file app.conf=PATH"),
+    ] {
+        let script = format!(
+            "touch app.conf extra.conf test.sh; kubesup init web --image app --file app.conf --file extra.conf \
+               --file test.sh --check 'sh test.sh app.conf' --health-check exec:h --reconfigure http://:1/ \
+               --restart-if-changed none -- {command}"
+        );
+        let (code, output) = bash(&with_image(&json!({})), &script);
+        assert!(code == status && output.contains(text), "{output}");
+        assert!(!output.contains("may not read test.sh"), "{output}");
     }
 }
 
@@ -127,7 +170,8 @@ fn warns_about_unread_file_but_not_about_script() {
 fn explicit_restart_or_none_is_allowed_with_warning() {
     for method in ["restart", "none"] {
         let script = format!(
-            "touch a; kubesup init web --image app --file a --health-check exec:h --reconfigure {method} -- app a"
+            "touch a; kubesup init web --image app --file a --health-check exec:h --reconfigure {method} \
+               --restart-if-changed none -- app a"
         );
         let (code, output) = bash(&TestDir::new(), &script);
         let warning = format!("warning: with --reconfigure {method}");

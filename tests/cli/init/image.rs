@@ -311,12 +311,12 @@ fn explains_that_links_of_root_project_need_root() {
 }
 
 #[test]
-fn warns_about_volume_and_several_ports() {
-    let image = json!({"Cmd": ["app"], "Volumes": {"/data": {}}, "ExposedPorts": {"80/tcp": {}, "443/tcp": {}}});
+fn warns_about_several_ports() {
+    let image = json!({"Cmd": ["app"], "ExposedPorts": {"80/tcp": {}, "443/tcp": {}}});
     let project = Project::new(&image, "");
-    project.assert_warnings(&["volume /data", "pass --port"]);
+    project.assert_warnings(&["pass --port"]);
     assert_eq!(project.setting("health-check"), None);
-    Project::new(&image, "--port 80").assert_warnings(&["volume /data"]);
+    Project::new(&image, "--port 80").assert_warnings(&[]);
 }
 
 #[test]

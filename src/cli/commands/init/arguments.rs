@@ -2,10 +2,12 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use kubesup_recipes::workload::{Ids, Kind, Port, Storage, Volume};
+use kubesup_recipes::{Recipe, parse_confirmation};
 use kubesup_settings::private::Audience;
-use kubesup_settings::{Confirmation, HealthCheck, Reconfigure, command, signal};
-use serde::Serialize;
+use kubesup_settings::{HealthCheck, LinePattern, Reconfigure, command, signal};
 
 use crate::commands::DEFAULT_IMAGE;
 
@@ -13,11 +15,15 @@ const HELP: &str = "\
 The project has your configuration files, and the manifests of a workload that tries each edit on
 one Pod first. Deploy it with kubectl apply -k DIR. The command never overwrites a file.
 
-With --file, an edit reloads the running programs. It needs --health-check, --check and
---reconfigure. With --template, an edit is a rolling update, and the file can contain values.
+With --file, an edit reloads the running programs. With --template, an edit is a rolling update,
+and the file can contain values.
 
-kubesup reads the image's entrypoint, command, user, ports and stop signal with docker, podman,
-skopeo or crane, and pulls the image if necessary. With COMMAND, it also works without these tools.
+If the image has a recipe (see kubesup recipes), the recipe provides the paths of the files and
+the defaults of the other flags. Without one, --file needs --health-check, --reconfigure,
+--reconfigure-confirm and --restart-if-changed.
+
+kubesup reads the image's entrypoint, command, user, ports, volumes and stop signal with docker,
+podman, skopeo or crane, and pulls the image if necessary. With COMMAND, it needs none of them.
 
 kubesup writes each FILE to its relative path in /kubesup/svc/NAME/files/, or in config/ for a
 template, and provides it at PATH. COMMAND, the checks and the reload can name the file as FILE or
@@ -25,21 +31,21 @@ PATH, also after FLAG=. Kubernetes expands $(VARIABLE) in COMMAND.
 
 Examples:
   # Reload the program after each edit of a file
-  kubesup init web --image nginx --file default.conf=/etc/nginx/conf.d/default.conf \\
-    --health-check http://pod-ip:80/ --check 'nginx -t' \\
-    --reconfigure signal:HUP --reconfigure-confirm workers
+  kubesup init web --image nginx --file default.conf
 
   # Replace the Pods after each edit instead
-  kubesup init web --image nginx --template default.conf=/etc/nginx/conf.d/default.conf
+  kubesup init web --image nginx --template default.conf
+
+  # Reload a program that has no recipe
+  kubesup init app --image app:1.0 --file app.conf=/etc/app.conf --check 'app -t' \\
+    --health-check http://pod-ip:80/ --restart-if-changed 'settings: port, user' \\
+    --reconfigure signal:HUP --reconfigure-confirm 'line:^reloaded$'
 
   # Run your own command, which names the file, on every node
   kubesup init agent --kind daemonset --image agent:1.0 --template a.conf -- agent -c a.conf";
 
-/// The number of Pods of a Deployment or a StatefulSet, unless `--replicas` is given.
-const DEFAULT_REPLICAS: i32 = 3;
-
-/// The port of kubesup's HTTP API in the project.
-const SUPERVISOR_PORT: u16 = 9631;
+/// The value that turns off a part of a recipe.
+pub(super) const NONE: &str = "none";
 
 /// The arguments of `kubesup init`.
 #[derive(Debug, Args)]
@@ -51,14 +57,24 @@ pub struct Arguments {
     /// Image that contains the program
     #[arg(long, value_parser = parse_image)]
     pub(super) image: String,
-    /// Kind of workload
-    #[arg(long, value_enum, ignore_case = true, default_value_t = Kind::Deployment)]
-    pub(super) kind: Kind,
+    /// Name of a built-in recipe, path of a recipe file, or "none" [default: the recipe for the image, if any]
+    #[arg(long, value_name = "NAME|FILE")]
+    pub(super) recipe: Option<String>,
+    /// Kind of workload [default: deployment]
+    #[arg(long, ignore_case = true)]
+    #[arg(value_parser = PossibleValuesParser::new(Kind::ALL.map(Kind::resource)).try_map(|it| it.parse::<Kind>()))]
+    kind: Option<Kind>,
     /// Number of Pods of a Deployment or a StatefulSet [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
-    replicas: Option<i32>,
+    pub(super) replicas: Option<i32>,
+    /// Size of each volume claim of a StatefulSet, or "none" if the program's data is disposable [default: 1Gi]
+    #[arg(long, value_name = "SIZE")]
+    pub(super) storage: Option<Storage>,
+    /// Directory that gets a volume claim. Can be repeated [default: each VOLUME of the image]
+    #[arg(long = "volume", value_name = "PATH")]
+    pub(super) volumes: Vec<Volume>,
     /// Port on which the program listens, if any. Can be repeated [default: the image's port, if it has exactly one]
-    #[arg(long = "port", value_name = "PORT[/udp]", value_parser = parse_port)]
+    #[arg(long = "port", value_name = "PORT[/udp]")]
     pub(super) ports: Vec<Port>,
     #[arg(long, value_name = "CHECK", value_parser = validated(HealthCheck::parse))]
     #[arg(
@@ -73,7 +89,7 @@ pub struct Arguments {
     /// Like --file, but the file becomes a template with values, and an edit of it replaces the Pods. Can be repeated
     #[arg(long = "template", value_name = "FILE[=PATH]")]
     pub(super) templates: Vec<String>,
-    /// Command that validates changed files before the program loads them, such as "nginx -t"
+    /// Command that validates changed files before the program loads them, such as "nginx -t", or "none"
     #[arg(long, value_name = "COMMAND", value_parser = validated(command::parse))]
     pub(super) check: Option<String>,
     #[arg(long, value_name = "METHOD", value_parser = validated(Reconfigure::parse))]
@@ -82,14 +98,22 @@ pub struct Arguments {
                   [default: an edit restarts the program]"
     )]
     pub(super) reconfigure: Option<String>,
-    /// Evidence that the program completed a reload, within 10 seconds: "workers" or output:TEXT
-    #[arg(long, value_name = "EVIDENCE", requires = "reconfigure", value_parser = validated(Confirmation::parse))]
+    /// Evidence that the program completed a reload, within 10 seconds: "workers", line:REGEX, output:TEXT, or
+    /// "exit-status" if an exec: reload fails when the program refuses the edit
+    #[arg(long, value_name = "EVIDENCE", value_parser = validated(parse_confirmation))]
     pub(super) reconfigure_confirm: Option<String>,
+    /// Pattern for the line with which the program reports a refused reload
+    #[arg(long, value_name = "REGEX", value_parser = validated(LinePattern::parse))]
+    pub(super) reconfigure_error: Option<String>,
+    /// Rule for the lines that a reload ignores, so that an edit of them restarts the program, such as
+    /// "settings: port, user", or "none". Can be repeated
+    #[arg(long, value_name = "RULE")]
+    pub(super) restart_if_changed: Vec<String>,
     /// Signal that stops the program gracefully [default: the image's STOPSIGNAL]
     #[arg(long, value_name = "SIGNAL", value_parser = validated(parse_signal))]
     pub(super) stop_signal: Option<String>,
     /// User that runs the container. Any UID except 0 meets the restricted Pod Security Standard [default: the image's user]
-    #[arg(long, value_name = "UID[:GID]", value_parser = parse_ids)]
+    #[arg(long, value_name = "UID[:GID]")]
     pub(super) user: Option<Ids>,
     /// kubesup image for the init container
     #[arg(long, value_name = "IMAGE", default_value = DEFAULT_IMAGE, value_parser = parse_image)]
@@ -100,29 +124,10 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Returns the number of Pods, or `None` for a DaemonSet.
-    pub(super) fn replicas(&self) -> Option<i32> {
-        match self.kind {
-            Kind::Deployment | Kind::StatefulSet => Some(self.replicas.unwrap_or(DEFAULT_REPLICAS)),
-            Kind::DaemonSet => None,
-        }
-    }
-
-    /// Returns the method of `--reconfigure`, which the parser has already validated.
-    pub(super) fn reload(&self) -> Option<Reconfigure> {
-        Reconfigure::parse(self.reconfigure.as_ref()?).ok()
-    }
-
-    /// Returns the commands of `--check`, `--health-check` and `--reconfigure`.
-    pub(super) fn helper_commands(&self) -> Vec<Vec<String>> {
-        let prefixed = [&self.health_check, &self.reconfigure]
-            .into_iter()
-            .flatten();
-        prefixed
-            .filter_map(|value| value.strip_prefix("exec:"))
-            .chain(self.check.as_deref())
-            .filter_map(|text| command::parse(text).ok())
-            .collect()
+    /// Returns the kind of `--kind`, or otherwise that of the recipe.
+    pub(super) fn kind(&self, recipe: Option<&Recipe>) -> Kind {
+        let own = recipe.and_then(|recipe| recipe.kind);
+        self.kind.or(own).unwrap_or(Kind::Deployment)
     }
 
     /// Returns whether the project has templates, values and hooks. A project with only `--file` needs none of them.
@@ -131,101 +136,18 @@ impl Arguments {
     }
 
     /// Returns a message for each invalid combination of flags.
-    pub(super) fn conflicts(&self) -> Vec<String> {
+    pub(super) fn conflicts(&self, kind: Kind) -> Vec<String> {
         let mut problems = Vec::new();
-        if self.kind == Kind::DaemonSet && self.replicas.is_some() {
+        if kind == Kind::DaemonSet && self.replicas.is_some() {
             problems.push(
                 "cannot use --replicas with a DaemonSet, which runs one Pod on each node; omit --replicas"
                     .to_owned(),
             );
         }
-        let missing = self.missing_for_live_files();
-        if !missing.is_empty() {
-            problems.extend(missing.iter().map(|flag| format!("--file needs {flag}")));
-            problems.push(
-                "cannot detect a bad edit of a live file without these flags; add them, or use --template instead of \
-                 --file, so that each edit is a rolling update"
-                    .to_owned(),
-            );
+        if self.storage == Some(Storage::None) && !self.volumes.is_empty() {
+            problems.push("cannot use --volume with --storage none; omit one of them".to_owned());
         }
         problems
-    }
-
-    /// Describes each flag that kubesup still needs to tell a good edit of a live file from a bad one.
-    fn missing_for_live_files(&self) -> Vec<&'static str> {
-        let mut missing = Vec::new();
-        if self.files.is_empty() {
-            return missing;
-        }
-        let reload = self.reload();
-        if self.health_check.is_none() {
-            missing.push(
-                "--health-check with a real request, such as http://pod-ip:80/ or exec:COMMAND",
-            );
-        }
-        if self.check.is_none() && !matches!(reload, Some(Reconfigure::Restart | Reconfigure::None))
-        {
-            missing.push("--check with a command that tests the file, such as 'nginx -t'");
-        }
-        match reload {
-            None => missing.push("--reconfigure with the program's reload, such as signal:HUP or exec:COMMAND"),
-            Some(Reconfigure::Signal(_)) if self.reconfigure_confirm.is_none() => missing.push(
-                "--reconfigure-confirm, because a signal has no response: pass workers if a reload starts new \
-                 worker processes, or output:TEXT with a message that the program prints after a reload",
-            ),
-            Some(_) => {}
-        }
-        missing
-    }
-}
-
-/// The kind of the project's workload. It serializes as the `kind` of a manifest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ValueEnum)]
-#[value(rename_all = "lower")]
-pub(super) enum Kind {
-    Deployment,
-    StatefulSet,
-    DaemonSet,
-}
-
-impl Kind {
-    /// Returns the name for kubectl and for the manifest's file, such as `statefulset`.
-    pub(super) fn resource(self) -> &'static str {
-        match self {
-            Kind::Deployment => "deployment",
-            Kind::StatefulSet => "statefulset",
-            Kind::DaemonSet => "daemonset",
-        }
-    }
-}
-
-/// The Pod's `runAsUser` and `runAsGroup`.
-#[derive(Debug, Clone, Copy, Serialize)]
-pub(super) struct Ids {
-    pub(super) uid: i32,
-    gid: Option<i32>,
-}
-
-/// A port of the program and of its Service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(super) struct Port {
-    pub(super) number: u16,
-    pub(super) protocol: Protocol,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Protocol {
-    Tcp,
-    Udp,
-}
-
-impl Protocol {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Protocol::Tcp => "tcp",
-            Protocol::Udp => "udp",
-        }
     }
 }
 
@@ -241,31 +163,6 @@ fn validated<T, E: ToString>(
 
 fn parse_signal(text: &str) -> Result<i32, &'static str> {
     signal::number(text).ok_or("expected a name such as QUIT, or a number from 1 to 64")
-}
-
-fn parse_ids(text: &str) -> Result<Ids, &'static str> {
-    let ids: Vec<_> = text.split(':').map(|id| id.parse().ok()).collect();
-    match ids[..] {
-        [Some(uid @ 0..)] => Ok(Ids { uid, gid: None }),
-        [Some(uid @ 0..), gid @ Some(0..)] => Ok(Ids { uid, gid }),
-        _ => {
-            Err("expected numeric IDs such as 999 or 999:999, because Kubernetes accepts no names")
-        }
-    }
-}
-
-pub(super) fn parse_port(text: &str) -> Result<Port, &'static str> {
-    let (number, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    let protocol = match protocol.to_ascii_lowercase().as_str() {
-        "tcp" => Protocol::Tcp,
-        "udp" => Protocol::Udp,
-        _ => return Err("expected the protocol tcp or udp, as in 53/udp"),
-    };
-    match number.parse() {
-        Ok(0) | Err(_) => Err("expected a number from 1 to 65535, such as 8080 or 53/udp"),
-        Ok(SUPERVISOR_PORT) => Err("kubesup uses this port; give the program another port"),
-        Ok(number) => Ok(Port { number, protocol }),
-    }
 }
 
 fn parse_image(text: &str) -> Result<String, &'static str> {

@@ -1,12 +1,15 @@
-//! Combines the arguments with the image's configuration. An argument takes precedence.
+//! Combines the arguments with the recipe and the image's configuration, in that order of precedence.
 
 use kubesup_check::shell;
+use kubesup_recipes::Recipe;
+use kubesup_recipes::workload::{Ids, Port, Protocol};
 use kubesup_settings::{Reconfigure, signal};
 use serde::Serialize;
 
 use super::Warning;
-use super::arguments::{Arguments, Port, Protocol, parse_port};
+use super::arguments::Arguments;
 use super::image::Config;
+use super::reload::Reload;
 
 /// The number of ports of each protocol that `manifests/components/network-policy` lists for a project.
 const MAX_ADMITTED_PORTS: usize = 8;
@@ -41,6 +44,8 @@ pub(super) struct Container {
     /// The program and its arguments, escaped for the kubelet.
     pub(super) command: Vec<String>,
     pub(super) user: User,
+    /// The IDs that replace the image's user.
+    pub(super) ids: Option<Ids>,
     pub(super) ports: Vec<Port>,
     pub(super) stop_signal: Option<String>,
 }
@@ -49,10 +54,14 @@ impl Container {
     /// Returns the container. `image` is `None` if no tool could read it.
     pub(super) fn new(
         arguments: &Arguments,
+        recipe: &Recipe,
         image: Option<&Config>,
+        ports: Vec<Port>,
+        reload: &Reload,
         warnings: &mut Vec<Warning>,
     ) -> Container {
-        let user = match (arguments.user, image) {
+        let ids = arguments.user.or(recipe.user);
+        let user = match (ids, image) {
             (Some(ids), _) if ids.uid == 0 => User::Root,
             (Some(_), _) => User::Numeric,
             (None, Some(image)) => User::parse(image.user()),
@@ -60,28 +69,24 @@ impl Container {
         };
         let empty = Config::default();
         let image = image.unwrap_or(&empty);
-        warnings.extend(
-            image
-                .volumes()
-                .into_iter()
-                .map(|path| Warning::Volume(path.to_owned())),
-        );
-        if let (Some(chosen), Some(declared)) = (&arguments.stop_signal, image.stop_signal())
+        let chosen = arguments.stop_signal.as_deref();
+        let chosen = chosen.or(recipe.stop_signal.as_deref());
+        if let (Some(chosen), Some(declared)) = (chosen, image.stop_signal())
             && signal::number(chosen) != signal::number(declared)
         {
             warnings.push(Warning::OtherStopSignal(declared.to_owned()));
         }
-        let stop_signal = arguments.stop_signal.as_deref().or(image.stop_signal());
-        let command = shell::with_exec(command(&arguments.command, image, warnings));
-        if matches!(arguments.reload(), Some(Reconfigure::Signal(_)))
-            && shell::keeps_signals(&command)
+        let stop_signal = chosen.or(image.stop_signal());
+        let command = shell::with_exec(command(&arguments.command, recipe, image, warnings));
+        if matches!(reload.method(), Some(Reconfigure::Signal(_))) && shell::keeps_signals(&command)
         {
             warnings.push(Warning::SignalToShell);
         }
         Container {
             command,
             user,
-            ports: ports(&arguments.ports, image, warnings),
+            ids,
+            ports,
             stop_signal: stop_signal.map(|name| name.trim_start_matches("SIG").to_owned()),
         }
     }
@@ -99,18 +104,30 @@ impl Container {
     }
 }
 
-/// The kubelet expands `$(VARIABLE)`, and turns `$$` into `$`. Only the user's own command can refer to a variable.
-fn command(given: &[String], image: &Config, warnings: &mut Vec<Warning>) -> Vec<String> {
+/// The kubelet expands `$(VARIABLE)`, and turns `$$` into `$`. The image's command cannot refer to a variable.
+fn command(
+    given: &[String],
+    recipe: &Recipe,
+    image: &Config,
+    warnings: &mut Vec<Warning>,
+) -> Vec<String> {
     let entrypoint = match image.entrypoint.as_deref() {
         // A Dockerfile can clear the entrypoint of its base image in this way.
         Some([word]) if word.is_empty() => &[],
         words => words.unwrap_or_default(),
     };
+    let given = if given.is_empty() {
+        &recipe.command
+    } else {
+        given
+    };
     let Some(program) = given.first() else {
         let words = entrypoint.iter().chain(image.cmd.iter().flatten());
         return words.map(|word| word.replace('$', "$$")).collect();
     };
+    // A recipe skips the entrypoint on purpose.
     if let Some(first) = entrypoint.first()
+        && recipe.command.first() != Some(program)
         && first.rsplit('/').next() != program.rsplit('/').next()
     {
         warnings.push(Warning::SkippedEntrypoint(entrypoint.to_vec()));
@@ -121,11 +138,22 @@ fn command(given: &[String], image: &Config, warnings: &mut Vec<Warning>) -> Vec
         .collect()
 }
 
-fn ports(given: &[Port], image: &Config, warnings: &mut Vec<Warning>) -> Vec<Port> {
-    let declared = image.ports();
+/// Returns the ports of the flags, or otherwise those of the recipe, or otherwise the image's only port.
+pub(super) fn ports(
+    arguments: &Arguments,
+    recipe: &Recipe,
+    image: Option<&Config>,
+    warnings: &mut Vec<Warning>,
+) -> Vec<Port> {
+    let given = if arguments.ports.is_empty() {
+        &recipe.ports
+    } else {
+        &arguments.ports
+    };
+    let declared = image.map(Config::ports).unwrap_or_default();
     if given.is_empty() && !declared.is_empty() {
         if let [only] = declared[..]
-            && let Ok(port) = parse_port(only)
+            && let Ok(port) = only.parse()
         {
             return vec![port];
         }

@@ -63,6 +63,20 @@ pub(super) struct ConfigFile {
 }
 
 impl ConfigFile {
+    /// Returns a script of a recipe.
+    pub(super) fn script(delivery: Delivery, name: &str, text: &str) -> ConfigFile {
+        let content = match delivery {
+            Delivery::Live => text.into(),
+            Delivery::Template => escape(text).into_bytes(),
+        };
+        ConfigFile {
+            delivery,
+            path: name.to_owned(),
+            content,
+            destination: None,
+        }
+    }
+
     /// Returns the path in the project, such as `files/conf.d/site.conf`.
     pub(super) fn project_path(&self) -> String {
         format!("{}/{}", self.delivery.directory(), self.path)
@@ -210,6 +224,28 @@ fn read_one(
         .destinations
         .extend(file.destination.iter().map(PathBuf::from));
     Ok(file)
+}
+
+/// Sets the destination of each file for which `paths` has one, and returns a message for each that is taken.
+pub(super) fn set_destinations(
+    files: &mut [ConfigFile],
+    paths: impl Iterator<Item = Option<String>>,
+) -> Vec<String> {
+    let given = files.iter().filter_map(|file| file.destination.as_ref());
+    let mut taken: BTreeSet<_> = given.map(PathBuf::from).collect();
+    let mut problems = Vec::new();
+    for (file, path) in files.iter_mut().zip(paths) {
+        let Some(path) = path else { continue };
+        if let Err(error) = parse_destination(&path, &taken) {
+            let (flag, name) = (file.delivery.flag(), &file.path);
+            problems.push(format!(
+                "cannot use {flag} {name} at the recipe's path {path}: {error}"
+            ));
+        }
+        taken.insert(PathBuf::from(&path));
+        file.destination = Some(path);
+    }
+    problems
 }
 
 fn parse_destination(text: &str, taken: &BTreeSet<PathBuf>) -> Result<String, FileError> {

@@ -113,16 +113,16 @@ impl<'a> Placement<'a> {
     }
 }
 
-/// Returns a warning for each file that the program may never read.
+/// Returns each file that the program may never read.
 ///
 /// `helpers` has the commands of the checks and the reload. A file that only they name is probably their script, unless
 /// the program reads no file at all.
-pub(super) fn unused_files(
-    files: &[ConfigFile],
+pub(super) fn unused_files<'a>(
+    files: &'a [ConfigFile],
     command: &[String],
     helpers: &[Vec<String>],
     project: &str,
-) -> Vec<Warning> {
+) -> Vec<&'a ConfigFile> {
     let is_in_command = |file: &ConfigFile, command: &[String]| {
         let written = file.written_path(project);
         is_named(file, command) || command.iter().any(|word| word.contains(&written))
@@ -145,11 +145,6 @@ pub(super) fn unused_files(
     files
         .iter()
         .filter(|file| !is_read(file) && !is_script(file))
-        .map(|file| Warning::UnusedFile {
-            flag: file.delivery.flag(),
-            file: file.path.clone(),
-            written: file.written_path(project),
-        })
         .collect()
 }
 
@@ -162,7 +157,7 @@ fn service_paths(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns whether a word of the command is the file's `FILE` or `PATH`.
-fn is_named(file: &ConfigFile, command: &[String]) -> bool {
+pub(super) fn is_named(file: &ConfigFile, command: &[String]) -> bool {
     let mut words = command.iter().enumerate();
     words.any(|(index, word)| flag_before(file, index, word).is_some())
 }

@@ -13,10 +13,10 @@ pub(super) enum Warning {
     )]
     UnreadableImage(ReadError),
     #[error(
-        "the image declares the volume {0}, but the Pods do not share that data, and a new container does not keep it; \
-         if the data matters, mount a volume there, such as the volume claim of a StatefulSet"
+        "the image's volumes are unknown, so the StatefulSet has no volume claim; pass --volume for each directory \
+         whose data must outlive a container, or --storage none"
     )]
-    Volume(String),
+    UnknownVolumes,
     #[error(
         "cannot choose among the image's ports, so the Service has none; pass --port for each port that you use"
     )]
@@ -33,8 +33,8 @@ pub(super) enum Warning {
     )]
     SkippedEntrypoint(Vec<String>),
     #[error(
-        "--stop-signal applies to restarts, but Kubernetes still stops the Pod with the image's {0}, which may then reach \
-         the program before the drain; omit --stop-signal to use {0} for both"
+        "the stop signal applies to restarts, but Kubernetes still stops the Pod with the image's {0}, which may then \
+         reach the program before the drain; pass --stop-signal {0} to use it for both"
     )]
     OtherStopSignal(String),
     #[error(
@@ -72,4 +72,19 @@ pub(super) enum Warning {
         "the check may not test your edits, because only the command names {0}; add that path to --check"
     )]
     UncheckedFile(String),
+    #[error(
+        "without a check, only the reload can reject a typo, and some programs then exit or apply a part of the file; \
+         pass --check with a command that tests the file, such as 'nginx -t', or --check none if the program has none"
+    )]
+    NoCheck,
+    #[error(
+        "an output: confirmation matches anywhere in the log, where a client may get that text; omit \
+         --reconfigure-confirm to use the recipe's"
+    )]
+    LooseConfirmation,
+    #[error(
+        "the recipe's command reads {0}, which none of your files provides; unless the image has that file, pass your \
+         main file as FILE={0}"
+    )]
+    NoMainFile(String),
 }

@@ -14,8 +14,8 @@ resources:
   - rbac.yaml
 configurations:
   - names/references.yaml
-{{#if copies}}
-# The init container copy-files must copy from the image that the program runs in.
+{{#if (or copies claims)}}
+# An init container must copy from the image that the program runs in.
 replacements:
   - source:
       kind: {{kind}}
@@ -23,7 +23,13 @@ replacements:
       fieldPath: spec.template.spec.containers.[name=main].image
     targets:
       - select: {kind: {{kind}}, name: {{yaml_name~}} }
-        fieldPaths: ["spec.template.spec.initContainers.[name=copy-files].image"]
+        fieldPaths:
+{{#if copies}}
+          - spec.template.spec.initContainers.[name=copy-files].image
+{{/if}}
+{{#if claims}}
+          - spec.template.spec.initContainers.[name=prepare-volumes].image
+{{/if}}
 {{/if}}
 configMapGenerator:
 {{#if live_directories}}

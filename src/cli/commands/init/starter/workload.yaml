@@ -81,18 +81,27 @@ spec:
         kubesup.dev/reconfigure-confirm: {{confirmation}}
         kubesup.dev/reconfigure-timeout: 10s
 {{/if}}
+{{#if reconfigure_error}}
+        # A line that matches this pattern fails the reload, and is the error that you see.
+        kubesup.dev/reconfigure-error: {{reconfigure_error}}
+{{/if}}
+{{#if restart_rules}}
+        # The lines that a reload ignores. An edit of them restarts the program instead, on one Pod first.
+        kubesup.dev/restart-if-changed: {{restart_rules}}
+{{/if}}
 {{#if (and (ne reconfigure "restart") (ne reconfigure "none"))}}
         # The canary tests an edit for this long, and then all Pods do. Later harm is not rolled back. The window must
         # exceed the time that the health check needs to notice a fault. With a leader, use at least 30s, the default.
         kubesup.dev/stability-window: 10s
 {{/if}}
 {{else}}
-        # An edit of a value restarts the program. To reload it instead, first add the check, or edits do not become
-        # stable. Then set its signal and a text that it prints only after a successful reload, or use
-        # hooks/reconfigure. Try a broken file: if the program still prints the text, keep the restart.
+        # An edit of a value restarts the program. To reload it instead, set its signal, a line that it prints only
+        # after a successful reload, and the settings that a reload ignores, or use hooks/reconfigure. Try a broken
+        # file: if the program still prints the line, keep the restart.
         # kubesup.dev/reconfigure: signal:HUP
-        # kubesup.dev/reconfigure-confirm: output:TEXT
+        # kubesup.dev/reconfigure-confirm: line:^REGEX
         # kubesup.dev/reconfigure-timeout: 10s
+        # kubesup.dev/restart-if-changed: "settings: NAME, NAME"
 {{/if}}
 
 {{#if stop_signal}}
@@ -118,6 +127,15 @@ spec:
 {{#if (eq user "unknown")}}
         # The image may start as root. Only this group can read the token, and a worker leaves it when it drops privileges.
         fsGroup: 9631
+{{else}}
+{{#if (and claims (ne user "root"))}}
+        # Only root could write to a new volume claim without a group. This one has no other members.
+        fsGroup: 9631
+{{/if}}
+{{/if}}
+{{#if (and claims (ne user "root"))}}
+        # Keep the modes of existing data. A database can refuse files that the group may write.
+        fsGroupChangePolicy: OnRootMismatch
 {{/if}}
         seccompProfile: {type: RuntimeDefault}
 {{#if needs_sysctl}}
@@ -157,6 +175,28 @@ spec:
               mountPath: {{target}}
 {{/each}}
 {{/if}}
+{{#if claims}}
+        # Give each new volume claim a directory with the image's files, owner and mode, and without lost+found.
+        - name: prepare-volumes
+          # kustomization.yaml replaces this image with that of the container main.
+          image: {{image}}
+          command: [/kubesup/kubesup, copy, --to, /copy, --once-into, content]
+          args:
+{{#each claims}}
+            - {{path}}
+{{/each}}
+          securityContext:
+            allowPrivilegeEscalation: false
+{{#if (eq user "numeric")}}
+            capabilities: {drop: [ALL]}
+{{/if}}
+          volumeMounts:
+            - {name: kubesup-binary, mountPath: /kubesup, readOnly: true}
+{{#each claims}}
+            - name: {{name}}
+              mountPath: {{target}}
+{{/each}}
+{{/if}}
       containers:
         - name: main
           # kubesup replaces the entrypoint. After an upgrade of the image, compare its entrypoint and command with args,
@@ -167,9 +207,18 @@ spec:
 {{#each command}}
             - {{this}}
 {{/each}}
+{{#if env}}
+          env:
+{{#each env}}
+            - name: {{name}}
+              value: {{value}}
+{{/each}}
+{{/if}}
 {{#if has_package}}
           # The values of secrets.toml, if kustomization.yaml generates the Secret. The program inherits this variable.
+{{#unless env}}
           # env:
+{{/unless}}
           #   - name: KUBESUP_CFG
           #     valueFrom:
           #       secretKeyRef: {name: {{name}}-secrets, key: secrets.toml}
@@ -217,6 +266,12 @@ spec:
             - name: links-{{@index}}
               mountPath: {{path}}
 {{/each}}
+{{#each claims}}
+            # The program's data, which outlives the Pod.
+            - name: {{name}}
+              mountPath: {{path}}
+              subPath: content
+{{/each}}
             # For `kubectl exec POD -- kubesup status`.
             - {name: kubesup-binary, mountPath: /usr/local/bin/kubesup, subPath: kubesup, readOnly: true}
 {{#if has_package}}
@@ -225,7 +280,8 @@ spec:
 {{#each template_directories}}
             - {name: {{suffix}}, mountPath: /kubesup/package/{{path~}} }
 {{/each}}
-{{else}}
+{{/if}}
+{{#if (or secret_files (not has_package))}}
             # For passwords, if kustomization.yaml generates the Secret:
             # - {name: secrets, mountPath: /etc/secrets, readOnly: true}
 {{/if}}
@@ -272,6 +328,19 @@ spec:
         - name: {{suffix}}
           configMap: {name: {{@root.name}}-{{suffix~}} }
 {{/each}}
-{{else}}
+{{/if}}
+{{#if (or secret_files (not has_package))}}
         # - {name: secrets, secret: {secretName: {{name}}-secrets}}
+{{/if}}
+{{#if claims}}
+  # Each Pod has its own claims, from the default StorageClass. They remain if you delete the StatefulSet. Kubernetes
+  # rejects a later change to this list, so choose the size before you deploy.
+  volumeClaimTemplates:
+{{#each claims}}
+    - metadata: {name: {{name~}} }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: "{{@root.storage_size}}"}
+{{/each}}
 {{/if}}

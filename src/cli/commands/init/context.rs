@@ -1,0 +1,88 @@
+//! Provides the values for the templates in `starter` and for `next-steps.txt`.
+
+use kubesup_recipes::workload::Port;
+use kubesup_settings::printable;
+use serde_json::{Value, json};
+
+use super::arguments::Arguments;
+use super::container::User;
+use super::files::{self, ConfigFile, Delivery};
+use super::placement::Placement;
+use super::plan::Plan;
+use super::recipe;
+use crate::commands::suggest::quoted;
+use crate::commands::yaml_text::{rules, scalar};
+
+/// The indentation of the lines of a Pod's annotation in `starter/workload.yaml`.
+const ANNOTATION_INDENT: usize = 10;
+
+pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<'_>) -> Value {
+    let Plan {
+        name,
+        files,
+        container,
+        reload,
+        recipe,
+        ..
+    } = plan;
+    let ports = &container.ports;
+    let health_port = Port::main(ports);
+    let port_check =
+        health_port.map(|port| format!("{}://pod-ip:{}", port.protocol.name(), port.number));
+    let health_check = reload.health_check.clone().or(port_check);
+    let command = placement.redirect(&container.command);
+    let setting = |value: &Option<String>, prefix| {
+        Some(scalar(&placement.redirect_setting(value.as_ref()?, prefix)))
+    };
+    let first = |delivery| files.iter().find(|file| file.delivery == delivery);
+    let template = first(Delivery::Template).map_or("FILE", |file| &file.path);
+    let restart_rules = reload.restart_rules.as_ref().filter(|_| reload.reloads());
+    let required = recipe.required_lines.iter().flat_map(|text| text.lines());
+    let claims = plan.claims.volumes.iter().map(|(name, volume)| {
+        let path = volume.path();
+        json!({"name": name, "path": scalar(path), "target": scalar(&format!("/copy{path}"))})
+    });
+    let env = recipe.env.iter();
+    json!({
+        "directory": quoted(arguments.directory.as_os_str()),
+        "name": name,
+        "yaml_name": scalar(name),
+        "kind": plan.kind,
+        "resource": plan.kind.resource(),
+        "replicas": plan.replicas,
+        "image": scalar(&arguments.image),
+        "kubesup_image": scalar(&arguments.kubesup_image),
+        "recipe": printable::line(&recipe.name),
+        "required_lines": required.map(printable::line).collect::<Vec<_>>(),
+        "secret_files": recipe::secret_files(recipe),
+        "command": command.iter().map(|word| scalar(word)).collect::<Vec<_>>(),
+        "env": env.map(|(name, value)| json!({"name": scalar(name), "value": scalar(value)})).collect::<Vec<_>>(),
+        "user": container.user,
+        "ids": container.ids,
+        "stop_signal": container.stop_signal.as_deref().map(scalar),
+        "check": setting(&reload.check, ""),
+        "reconfigure": setting(&reload.reconfigure, "exec:"),
+        "confirmation": reload.confirmation().map(scalar),
+        "reconfigure_error": reload.error.as_deref().map(scalar),
+        "restart_rules": restart_rules.map(|text| rules(text, ANNOTATION_INDENT)),
+        "links": (!placement.links.is_empty()).then(|| scalar(&placement.links.join(", "))),
+        "copies": placement.copies.iter().map(|path| json!({
+            "path": scalar(path),
+            "target": scalar(&format!("/copy{path}")),
+        })).collect::<Vec<_>>(),
+        "claims": claims.collect::<Vec<_>>(),
+        "storage_size": plan.claims.size,
+        "ports": ports,
+        "container_ports": container.named_ports().map(|(name, port)| json!({"name": name, "port": port})).collect::<Vec<_>>(),
+        "health_port": health_port,
+        "health_check": setting(&health_check, "exec:"),
+        "is_port_check": reload.health_check.is_none() && health_port.is_some(),
+        "needs_sysctl": container.user != User::Root && ports.iter().any(|port| port.number < 1024),
+        "live_directories": files::directories(files, Delivery::Live),
+        "first_live_file": first(Delivery::Live).map(ConfigFile::project_path),
+        "has_package": arguments.has_package(),
+        "template_directories": files::directories(files, Delivery::Template),
+        "first_template": template,
+        "first_file": files.first().map_or("config/FILE".to_owned(), ConfigFile::project_path),
+    })
+}
