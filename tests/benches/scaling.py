@@ -126,7 +126,7 @@ def files(has_paths: bool) -> Prepare:
             (directory / path.parent).mkdir(exist_ok=True)
             (directory / path).write_text(f"value {number}\n")
             arguments += ["--file", f"{path}=/etc/app/{path}" if has_paths else str(path)]
-        return [*arguments, "--", "app"]
+        return [*arguments, "--", "app", "d0/f0.conf"]
 
     return prepare
 

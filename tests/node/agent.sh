@@ -167,6 +167,7 @@ step_second_project() {
   echo broken >agent.conf
   expect 0 "kubesup init agent --kind daemonset --image unbound:node --user 65534 --file agent.conf \
     --health-check 'exec:busybox grep working agent.conf' --check 'test -s agent.conf' --reconfigure 'exec:cat agent.conf' \
+    --reconfigure-confirm exit-status --restart-if-changed none \
     -- sh -c 'exec tail -f \$0' agent.conf" 'replaces the image|Created'
   block $page yaml 1 | sed 's/name: dns/name: agent/; /startupProbe:/,/failureThreshold:/d' >>agent/kustomization.yaml
   expect 0 "kubesup check --strict -k agent && kubectl apply -k agent"

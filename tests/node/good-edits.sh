@@ -26,7 +26,7 @@ pinger_enable off
 max_filedescriptors 1024
 shutdown_lifetime 1 second
 CONFIG
-  kubesup init app --image squid:node --user 0 --port 3128 --file app.conf=/etc/squid/squid.conf \
+  kubesup init app --image squid:node --user 0 --port 3128 --file app.conf=/etc/squid/squid.conf --restart-if-changed none \
     --health-check http://pod-ip:3128/squid-internal-static/icons/SN.png --check 'squid -k parse -f app.conf' \
     --reconfigure signal:HUP --reconfigure-confirm 'output:Accepting HTTP Socket connections' -- /usr/sbin/squid -N -d 1 -f app.conf
 }
@@ -43,7 +43,7 @@ pm = static
 pm.max_children = 2
 pm.max_requests = 1000
 CONFIG
-  kubesup init app --image php-fpm:node --user 0 --file app.conf=/etc/php/php-fpm.conf \
+  kubesup init app --image php-fpm:node --user 0 --file app.conf=/etc/php/php-fpm.conf --restart-if-changed none \
     --health-check tcp://pod-ip:9000 --check 'php-fpm8.2 -t -y app.conf' \
     --reconfigure signal:USR2 --reconfigure-confirm 'output:ready to handle connections' -- /usr/sbin/php-fpm8.2 -y app.conf
 }
@@ -51,6 +51,7 @@ create_unbound() {
   block docs/how-to/run-a-node-agent.md conf 1 | sed 's/^server:/&\n  cache-max-ttl: 1000/' >app.conf
   kubesup init app --image unbound:node --user 0 --port 53 --port 53/udp --file app.conf=/etc/unbound/unbound.conf \
     --health-check 'exec:drill localhost @127.0.0.1' --check 'unbound-checkconf app.conf' \
+    --reconfigure-confirm exit-status --restart-if-changed none \
     --reconfigure 'exec:unbound-control -c app.conf reload_keep_cache' -- /usr/sbin/unbound -d -c app.conf
 }
 

@@ -32,7 +32,7 @@ apply_control() {
 }
 deploy_both() {
   block $page conf 1 | sed 's|192.168.0.0/16|0.0.0.0/0|' >unbound.conf
-  run_lines "$(commands_of $page 1 | sed 's/my-unbound:1/unbound:node/; s/ --kind daemonset//')"
+  run_lines "$(commands_of $page 1 | sed 's/my-unbound:1/unbound:node/; s/--kind daemonset/--restart-if-changed none/')"
   sed -i "s/^  replicas: .*/  replicas: $replicas/" dns/deployment.yaml
   mkdir control
   sed -E "s/^kind: .*/kind: Deployment/; s/^  updateStrategy:/  replicas: $replicas\n  strategy:/; /hostNetwork/d; s/\"54\"/\"53\"/" \

@@ -32,7 +32,10 @@ skopeo --insecure-policy copy --quiet --preserve-digests --dest-tls-verify=false
 enter_project upgrade
 (
   PATH=$(echo "$previous"/target/*-linux-gnu/release):$PATH
-  run_lines "$(commands_of README.md#deploy-your-file 1 | sed '/^kubectl/d; s/init web/& --kind statefulset/')"
+  run_lines "$(commands_of README.md#deploy-your-file 1 | sed -n 1p)"
+  # The previous version may have no recipes.
+  expect 0 "kubesup init web --kind statefulset --image nginx --file default.conf=/etc/nginx/conf.d/default.conf \
+    --health-check http://pod-ip:80/ --check 'nginx -t' --reconfigure signal:HUP --reconfigure-confirm workers"
   set_image previous
   expect 0 "kubectl apply -k web && $wait"
   sed -i s/Hello/Bonjour/ web/files/default.conf

@@ -30,7 +30,8 @@ restarted() { project_pods '{.metadata.name} {.status.containerStatuses[0].resta
 create() { # REPLICAS [INIT_FLAG...]
   replicas=$1
   touch nginx.conf
-  kubesup init web --image nginx --template nginx.conf=/etc/nginx/nginx.conf --health-check http://pod-ip:80/ "${@:2}" >/dev/null
+  kubesup init web --image nginx --recipe none --template nginx.conf=/etc/nginx/nginx.conf \
+    --health-check http://pod-ip:80/ "${@:2}" >/dev/null
   cat >web/config/nginx.conf <<'CONFIG'
 user nginx;
 error_log stderr;

@@ -17,6 +17,7 @@ from trial import HERE, Gate, Result, Trial, Way
 ALTERNATIVES = HERE / "project/file"
 PORT = 80
 FILE_FLAG = "--file=default.conf=/etc/nginx/conf.d/default.conf"
+# The README's command, with the parts of the nginx recipe that a scenario can replace.
 README_FLAGS = [
     FILE_FLAG,
     f"--health-check=http://pod-ip:{PORT}/",
@@ -100,7 +101,7 @@ class ProjectFileTrial(ProjectTrial):
         if self.way is Way.KUBESUP:
             (self._directory / "default.conf").write_text(self._default_conf(respond_with("first")))
             flags = [FILE_FLAG, f"--health-check=http://pod-ip:{PORT}{health_path}", "--reconfigure=restart"]
-            self.run_init(*flags, *IMAGE_FLAGS, "--", *command)
+            self.run_init("--recipe=none", *flags, *IMAGE_FLAGS, "--", *command)
             timeout = f"kubesup.dev/rollout-timeout: {timeout_seconds}s"
             replace_in(self._manifest, "(?m)^        (?=kubesup.dev/rollout: )", f"        {timeout}\n        ")
             grace = f"terminationGracePeriodSeconds: {grace_seconds}"

@@ -156,7 +156,7 @@ def restart_old_container(trial: Trial) -> None:
 @scenario(ALL_WAYS)
 def good_edit(trial: Trial) -> None:
     """Uses the default settings, so that the durations are those that a user sees."""
-    trial.install(settings=DEFAULT_TIMING)
+    trial.install(settings={**DEFAULT_TIMING, "restart-if-changed": "settings: lock_file"})
     expect_good_edit(trial)
     if trial.way is Way.KUBESUP:
         trial.expect_valid_manifests()

@@ -4,7 +4,7 @@
 # Creates a template project without a reload, whose edits become stable quickly.
 create_project_without_reload() {
   touch default.conf
-  expect 0 "kubesup init web --image nginx --template default.conf=/etc/nginx/conf.d/default.conf --health-check http://pod-ip:80/"
+  expect 0 "kubesup init web --image nginx --recipe none --template default.conf=/etc/nginx/conf.d/default.conf --health-check http://pod-ip:80/"
   run_commands "$templates#create-the-project" 2
   echo 'kubesup.dev/stability-window: 3s' | add_annotations
 }

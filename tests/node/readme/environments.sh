@@ -85,7 +85,7 @@ create_large_project() {
   mkdir conf.d
   echo 'add_header Included yes;' >conf.d/included.conf
   run_lines "$(commands_of "$section" 1 | sed -n 1p)"
-  expect 0 "$(commands_of "$section" 1 | sed -n 2p | sed 's|--template|--template conf.d/included.conf &|')" 'may not read conf.d/included.conf'
+  expect 0 "$(commands_of "$section" 1 | sed -n 2p | sed 's|--template|--template conf.d/included.conf &|')" 'included.conf at /etc/nginx/conf.d/'
   run_commands "$section" 2
   mkdir web/config/headers
   echo 'add_header Secret {{cfg.password}};' >web/config/headers/secret.conf

@@ -20,7 +20,7 @@ test_project_token() {
   enter_project token restricted
   cp "$here/readme/probe.sh" .
   echo 'server { listen 8080; return 200 Hello; }' >default.conf
-  expect 0 "kubesup init web --image unprivileged --file default.conf=/etc/nginx/conf.d/default.conf --file probe.sh \
+  expect 0 "kubesup init web --image unprivileged --recipe nginx --file default.conf=/etc/nginx/conf.d/default.conf --file probe.sh \
     --check '$probe check nginx -t' --reconfigure signal:HUP --reconfigure-confirm workers \
     --health-check 'exec:$probe health-check sh -c \"cat /proc/\$(cat /tmp/nginx.pid)/environ >/dev/null\"' \
     -- $probe program /docker-entrypoint.sh nginx -g 'daemon off;'" 'cannot read the Pods|replaces the image'

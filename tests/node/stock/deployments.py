@@ -242,7 +242,7 @@ class TemplateProject(Project):
         """Runs `kubesup init`, and returns its output. `wrapper` precedes the command."""
         layout = self.layout
         (self._directory / layout.file).write_text(self._template(FIRST))
-        flags = ["--template", f"{layout.file}={path or layout.path}", *layout.reload]
+        flags = ["--template", f"{layout.file}={path or layout.path}", *(layout.reload or ["--recipe=none"])]
         output = self._init(flags, layout.warnings, wrapper)
         (self._project / "default.toml").write_text(f'value = "{FIRST.value}"\nsetting = ""\n')
         self._check()
@@ -266,7 +266,7 @@ class FileProject(Project):
         if layout.reload:
             self._init([*flags, *layout.reload], layout.warnings)
         else:
-            self._init([*flags, "--reconfigure=restart"], (*layout.warnings, "restart"))
+            self._init([*flags, "--recipe=none", "--reconfigure=restart"], (*layout.warnings, "restart"))
         self._check()
 
     def apply(self, release: Release) -> None:

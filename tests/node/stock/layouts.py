@@ -73,7 +73,7 @@ class Layout:
     """The expected number of Pods."""
     flags: tuple[str, ...] = ()
     reload: tuple[str, ...] = ()
-    """The flags for the check and the reload. Without them, an edit restarts the program."""
+    """The flags that select a recipe and adapt it. Without them, the project has none, and an edit restarts it."""
     health_check: str = ""
     """The health check for `--file`. The default requests / over HTTP."""
     command: tuple[str, ...] = ()
@@ -90,10 +90,6 @@ class Layout:
         return PurePath(self.path).name
 
 
-def reload_flags(check: str, signal: str, confirmation: str) -> tuple[str, ...]:
-    return f"--check={check}", f"--reconfigure=signal:{signal}", f"--reconfigure-confirm={confirmation}"
-
-
 NGINX = Layout(
     "nginx",
     "/etc/nginx/conf.d/default.conf",
@@ -101,13 +97,7 @@ NGINX = Layout(
     HEADERS,
     process="nginx",
     uid=101,
-    reload=reload_flags("nginx -t", "HUP", "workers"),
-)
-# Mosquitto has no test mode. A second broker reads the whole file, and then exits because it cannot open a listener.
-MOSQUITTO_CHECK = (
-    """sh -c 'output=$({ echo listener 0 /dev/null/end; cat "$0"; echo persistence false; } | """
-    """mosquitto -c /dev/stdin 2>&1); case $output in *"on path /dev/null/end"*) ;; *) echo "$output"; exit 1; esac' """
-    "mosquitto.conf"
+    reload=("--recipe=nginx",),
 )
 
 LAYOUTS = {
@@ -119,9 +109,7 @@ LAYOUTS = {
         UPLOAD,
         process="httpd",
         uid=33,
-        reload=reload_flags(
-            "httpd -t -f /usr/local/apache2/conf/httpd.conf", "USR1", "output:resuming normal operations"
-        ),
+        reload=("--recipe=httpd",),
     ),
     "haproxy": Layout(
         "haproxy",
@@ -132,7 +120,7 @@ LAYOUTS = {
         uid=99,
         starts_as_root=False,
         flags=("--port=8080",),
-        reload=reload_flags("haproxy -c -f haproxy.cfg", "USR2", "output:Loading success"),
+        reload=("--recipe=haproxy",),
     ),
     "redis": Layout(
         "redis",
@@ -143,7 +131,7 @@ LAYOUTS = {
         uid=999,
         health_check="exec:redis-cli ping",
         command=("docker-entrypoint.sh", "redis-server", "/usr/local/etc/redis/redis.conf"),
-        warnings=("volume",),
+        flags=("--storage=none",),
         snapshot="/data/edit-t1v1.rdb",
     ),
     "mosquitto": Layout(
@@ -153,9 +141,10 @@ LAYOUTS = {
         PING,
         process="mosquitto",
         uid=1883,
-        reload=reload_flags(MOSQUITTO_CHECK, "HUP", "output:Reloading config"),
+        # The tests need the image's own user.
+        reload=("--recipe=mosquitto", "--user=0"),
+        flags=("--kind=deployment", "--replicas=3", "--storage=none"),
         health_check="tcp://pod-ip:1883",
-        warnings=("volume",),
         snapshot="/mosquitto/data/mosquitto.db",
     ),
     "static": Layout(

@@ -153,7 +153,7 @@ FILE_TESTS: dict[str, tuple[Layout, Callable]] = {
     "unprivileged-main-file": (UNPRIVILEGED_MAIN, partial(file_lifecycle, upgrade=Project.upgrade_with_kustomize)),
     **{f"{name}-file": (layout, file_lifecycle) for name, layout in LAYOUTS.items() if name != "unprivileged"},
     "mosquitto-statefulset": (
-        replace(LAYOUTS["mosquitto"], kind="statefulset", replicas=1, flags=("--kind=statefulset", "--replicas=1")),
+        replace(LAYOUTS["mosquitto"], kind="statefulset", replicas=1, flags=("--storage=none",)),
         file_lifecycle,
     ),
     "nginx-daemonset": (

@@ -246,7 +246,7 @@ test_project() (
   run "skopeo copy --preserve-digests oci-archive:$nginx docker://$REGISTRY/nginx"
   enter_project released
   run "kubectl create secret docker-registry login --from-file=.dockerconfigjson=$REGISTRY_AUTH_FILE"
-  run_lines "$(commands_of README.md#deploy-your-file 1 | sed "\$d; s|--image nginx|--image $REGISTRY/nginx --kubesup-image $pinned|")"
+  run_lines "$(commands_of README.md#deploy-your-file 1 | sed "\$d; s|--image nginx|--image $REGISTRY/nginx --recipe nginx --kubesup-image $pinned|")"
   insert_after web/deployment.yaml '^    spec:' '      ' <<<'imagePullSecrets: [{name: login}]'
   run_lines "$(commands_of README.md#deploy-your-file 1 | sed -n '$p')"
   await_response Hello
