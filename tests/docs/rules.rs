@@ -51,6 +51,10 @@ const NEEDS_NODES: &str = "requires three nodes; `make test-node` runs the comma
 /// The reason for skipping the commands that change the password of the Redis example.
 const NEEDS_REDIS: &str = "requires a kubelet; `make compare-failover` runs the command";
 
+/// The reason for skipping the commands of the guide for recipes.
+const NEEDS_RECIPE: &str =
+    "requires the guide's recipe; `tests/cli/init/own_recipe.rs` runs the command";
+
 /// The command prefixes and their modes. The first matching row applies.
 const COMMANDS: &[(&str, Mode)] = &[
     ("cargo run -- run -f examples/demo", Mode::StartDemo),
@@ -60,8 +64,10 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("docker load ", Mode::BuildImage),
     (
         "kubesup init app ",
-        Mode::Skip("the `recipes` module runs the command"),
+        Mode::Skip("`tests/cli/init/recipe.rs` runs the command"),
     ),
+    ("kubesup recipes ./", Mode::Skip(NEEDS_RECIPE)),
+    ("kubesup init my-app ", Mode::Skip(NEEDS_RECIPE)),
     ("kubesup render -k web ", Mode::Skip(NEEDS_NODE)),
     ("kubesup render ", Mode::Local),
     ("kubesup check -f app.yaml", Mode::WithAppManifest),
