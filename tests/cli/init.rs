@@ -476,12 +476,12 @@ fn invalid_input_names_fix_and_writes_nothing() {
         (
             "web --reconfigure-confirm workers",
             64,
-            "--reconfigure <METHOD>",
+            "pass a reload to --reconfigure",
         ),
         (
             "web --reconfigure restart --reconfigure-confirm workers",
-            1,
-            "no reload to confirm",
+            64,
+            "every edit restarts the program",
         ),
         ("web --stop-signal NOPE", 64, "such as QUIT"),
         ("web --template a.conf=etc/a", 64, "absolute path"),
