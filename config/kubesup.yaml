@@ -152,10 +152,19 @@ start-timeout: 60s
 # files of a Habitat package.
 # reconfigure: signal:HUP
 
-# Evidence that the program completed a reload: "workers" (it has a new worker process) or output:TEXT (it prints the
-# text). Without this evidence within reconfigure-timeout, the reload fails. Works with the reconfigure hook, and with
-# every reload method except restart. output:TEXT implies output: pipe.
+# Evidence that the program completed a reload: "workers" (it has a new worker process), line:REGEX (it prints a
+# matching line) or output:TEXT (it prints the text). Without this evidence within reconfigure-timeout, the reload
+# fails. Works with the reconfigure hook, and with every reload method except restart. line: and output: imply output:
+# pipe.
 # reconfigure-confirm: workers
+
+# Pattern of the line with which the program reports that it refused a reload. A matching line fails the reload, also
+# within 1 second after the reload has succeeded. Implies output: pipe.
+# reconfigure-error: ^ERROR: cannot reload
+
+# Settings that the program reads only at startup, so that an edit of them restarts it: settings:NAME,…, or none. Each
+# line is one rule. The other rules are text:REGEX, always:REGEX, ignore:REGEX and files:GLOB,….
+# restart-if-changed: settings:port,user
 
 # Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an absolute path. The
 # file contains USER:PASSWORD for basic authentication, or a bearer token. kubesup reads the file for each request.

@@ -108,6 +108,9 @@ run_on_node "$here/agent.sh"
 echo "# an edit that only a reload accepts"
 run_on_node "$here/starts.sh"
 
+echo "# recipes"
+run_on_node "$here/recipes.sh"
+
 echo "# a fix for an outage, next to a damaged Pod"
 run_on_node "$here/outage.sh"
 

@@ -118,6 +118,26 @@ test_single() {
   exceed_limit Hello "$large_check"
 }
 
+# Clients hold a download through each edit, so each reload leaves a worker with its 30 MiB.
+test_workers() {
+  local edit address status=0
+  deploy 1 "${reload[@]}"
+  k exec deployment/web -- sh -c 'truncate --size 1G /tmp/slow'
+  address=$(project_pods '{.status.podIP}')
+  for edit in {1..8}; do
+    curl --silent --output /dev/null "$address/slow" &
+    set_values "Edit-$edit" 'connections = 75000'
+    bash -c "$apply" >output 2>&1 || { status=$? && break; }
+  done
+  [ $status = 1 ] && grep -E '^The likely cause is the memory of [0-9]+ old worker processes' output ||
+    fail "the message does not name the old workers: $(cat output)"
+  ! grep 'Fix or revert' output || fail "the message blames the ConfigMap"
+  await "the Pod serves the previous edit" 120 "all_serve Edit-$((edit - 1))"
+  expect 0 "kubesup rollout retry deployment/web && kubesup rollout status deployment/web --wait"
+  all_serve "Edit-$edit" || fail "the retry has not applied the edit"
+  pass "$suite: edit $edit fails because of the old workers, and succeeds in a retry"
+}
+
 # By default, a project has no check, and an edit restarts its program.
 test_restart() {
   deploy 2
@@ -172,7 +192,7 @@ PATH=$(dirname "$KUBECTL"):$(dirname "$NODE_KUBESUP"):$PATH
 export KUBECACHEDIR=$NODE_WORK/cache
 serve_images "$NODE_STOCK/nginx.tar"
 k get nodes -o wide
-[ $# -gt 0 ] || set -- group single restart release alone process
+[ $# -gt 0 ] || set -- group single workers restart release alone process
 for name; do
   (
     enter_project "$name"

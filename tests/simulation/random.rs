@@ -19,8 +19,8 @@ use crate::world::Edit::{
     ReloadOnly, SlowlyHarmful, StartOnly, Typo, Unhealthy, Unready,
 };
 use crate::world::{
-    Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, ProbeTarget, Reload,
-    SETUP, SecretSource, Setup, Strategy, World,
+    Access, CHANNELS, Change, Excuse, Guarantee, INTERRUPTIONS, Image, Needs, ProbeTarget,
+    RESTART_RULE, Reload, SETUP, SecretSource, Setup, Strategy, World,
 };
 use crate::{map_in_parallel, secs};
 
@@ -285,6 +285,11 @@ fn simulate(size: Size, seed: u64, has_timeline: bool) -> (World, usize) {
     let setup = weaken_checks(setup, &mut rng);
     let mut world = World::warm(Setup {
         has_binds: bind_rng.u8(..5) == 0,
+        // The only Pod of a Deployment refuses such a restart, which the guarantees do not describe.
+        annotations: match (setup.strategy, seed % 7) {
+            (Strategy::Replace | Strategy::OnDelete, ..3) => &[RESTART_RULE],
+            _ => &[],
+        },
         ..setup
     });
     if has_timeline {

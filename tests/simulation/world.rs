@@ -122,6 +122,11 @@ impl Setup {
         self.has_check && !self.has_check_hook()
     }
 
+    /// Returns whether a change from or to `StartOnly` restarts the program.
+    fn restarts_for_start_only(self) -> bool {
+        self.reload == Reload::Restart || self.annotations.contains(&RESTART_RULE)
+    }
+
     fn has_http_check(self) -> bool {
         let mut annotations = self.annotations.iter();
         annotations.any(|(key, value)| *key == "health-check" && value.starts_with("http"))
@@ -142,6 +147,9 @@ impl Setup {
         self.window * 2 + secs(10 + self.min_ready_seconds)
     }
 }
+
+/// The annotation that describes the edit which only a new process can load.
+pub const RESTART_RULE: (&str, &str) = ("restart-if-changed", "text: StartOnly");
 
 pub const SETUP: Setup = Setup {
     replicas: 3,

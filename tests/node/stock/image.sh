@@ -5,7 +5,8 @@
 #   tests/node/stock/image.sh NAME
 #
 # images/NAME/config.json is the image's configuration, and images/NAME/build.sh creates its files. The tag is `latest`,
-# unless NAME ends in .TAG. The script cannot use release/oci-archive.sh, which discards owners and modes.
+# unless NAME ends in .TAG, and build.sh can set `repository`.
+# The script cannot use release/oci-archive.sh, which discards owners and modes.
 # shellcheck disable=SC2329 # build.sh calls the functions.
 set -euo pipefail
 umask 022
@@ -55,6 +56,7 @@ work=$(mktemp -d "$base/build.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work"/{root,blobs/sha256}
 cd "$work/root"
+IFS=. read -r repository tag <<<"library/$name"
 # shellcheck source=/dev/null
 . "$source/build.sh" >&2
 cd "$work"
@@ -70,8 +72,7 @@ JSON
 store manifest.v1+json <<JSON
 {"schemaVersion":2,"mediaType":"application/vnd.oci.image.manifest.v1+json","config":{$descriptor},"layers":[{$layer}]}
 JSON
-IFS=. read -r repository tag <<<"$name"
-reference=docker.io/library/${repository/#mosquitto/eclipse-mosquitto}:${tag:-latest}
+reference=docker.io/$repository:${tag:-latest}
 cat >index.json <<JSON
 {"schemaVersion":2,"manifests":[{$descriptor,
  "annotations":{"io.containerd.image.name":"$reference","org.opencontainers.image.ref.name":"$reference"}}]}

@@ -5,7 +5,7 @@ use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use super::assert_no_errors;
 use super::large::DOZEN;
 use crate::world::Edit::{New, Old, StartOnly, WrongPort};
-use crate::world::{CHART, Change, SETUP, Setup, Strategy, World};
+use crate::world::{CHART, Change, ProbeTarget, SETUP, Setup, Strategy, World};
 
 const RULES: &[(&str, &str)] = &[("restart-if-changed", "text: StartOnly|WrongPort")];
 
@@ -27,7 +27,10 @@ fn startup_setting_restarts_each_program_once() {
         world.assert_settles(Complete, StartOnly);
         assert_eq!(world.log.restarts.len(), setup.replicas);
         assert!(world.log.fewest_working >= Some(setup.replicas * 2 / 3));
-        assert_no_errors(&mut world);
+        // The program's own probe notices a restart only afterward, as with `reconfigure: restart`.
+        if setup.probe_target == ProbeTarget::Kubesup {
+            assert_no_errors(&mut world);
+        }
     }
 }
 
@@ -84,4 +87,16 @@ fn only_pod_restarts_for_promoted_edit() {
     world.assert_settles(Failed, Old);
     world.change(Change::Promote);
     world.assert_settles(Complete, StartOnly);
+}
+
+#[test]
+fn only_pod_of_stateful_set_restarts() {
+    let mut world = world(Setup {
+        replicas: 1,
+        strategy: Strategy::Replace,
+        ..CHART
+    });
+    world.change(Change::Edit(StartOnly));
+    world.assert_settles(Complete, StartOnly);
+    assert_eq!(world.log.restarts, [0]);
 }

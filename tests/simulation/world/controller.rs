@@ -95,7 +95,10 @@ impl World {
         };
         Workload {
             reference: WorkloadRef {
-                kind: WorkloadKind::Deployment,
+                kind: match self.setup.strategy {
+                    Strategy::Replace | Strategy::OnDelete => WorkloadKind::StatefulSet,
+                    Strategy::Surge | Strategy::Recreate => WorkloadKind::Deployment,
+                },
                 name: "web".into(),
             },
             template: self.spec.template.id(),

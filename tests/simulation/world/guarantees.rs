@@ -289,7 +289,7 @@ impl World {
 
     /// Returns whether the programs ignore the edit without reporting that. It then reaches them all, and harms none.
     pub fn is_ignored(&self, edit: Edit) -> bool {
-        matches!(edit, Edit::Typo | Edit::StartOnly)
+        (edit == Edit::Typo || (edit == Edit::StartOnly && !self.setup.restarts_for_start_only()))
             && matches!(self.setup.reload, Reload::Signal | Reload::Blind)
     }
 
@@ -377,7 +377,7 @@ impl World {
 
     /// Returns whether a running program can load the edit, and then works indefinitely.
     pub(super) fn is_applicable(&self, edit: Edit) -> bool {
-        let needs_start = edit == Edit::StartOnly && self.setup.reload != Reload::Restart;
+        let needs_start = edit == Edit::StartOnly && !self.setup.restarts_for_start_only();
         self.is_good(edit) && !needs_start
     }
 
