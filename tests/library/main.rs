@@ -7,6 +7,7 @@ mod help;
 mod kubectl;
 mod lease;
 mod rbac;
+mod recipes;
 mod rollout;
 mod watch;
 

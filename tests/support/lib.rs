@@ -25,6 +25,7 @@ pub mod pid1;
 pub mod pipe_reader;
 pub mod port;
 pub mod rbac;
+pub mod recipes;
 pub mod samples;
 pub mod tcp_proxy;
 pub mod timing;

@@ -1,212 +1,252 @@
-//! Runs a program with the command and the annotations of its recipe.
+//! Runs a program in local mode, with the command and the annotations of its recipe.
 
-use std::io;
-use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+use std::time::Duration;
 
+use rcgen::{CertificateParams, DnType, KeyPair};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
-use super::clients::{Clients, connect, exchange};
-use super::{DEFAULT_VALUE, Program, status};
-use crate::docs::rules::BlockKind;
+use super::chart::{Chart, SERVICE_DIRECTORY};
+use super::request;
 use crate::support::kubesup::Kubesup;
 use crate::support::package::TestDir;
 use crate::support::port::Port;
+use crate::support::recipes::{Case, Edit};
 use crate::support::{WAIT_TIMEOUT, network, tools, wait_for};
-
-/// The strings that identify a response. Prometheus returns the last but one while it starts, and Traefik the last.
-const RESPONSES: [&str; 6] = [
-    "version-1",
-    "version-2",
-    "version-3",
-    DEFAULT_VALUE,
-    "Service Unavailable",
-    "Not Found",
-];
 
 /// Some programs refuse to run as root. In a user namespace, they have another UID but can access the test's files.
 const AS_NOBODY: [&str; 3] = ["unshare", "--map-user=65534", "--map-group=65534"];
 
-/// A Pod with the annotations of a recipe.
+/// The number of lines of each stream to print if a test fails.
+const LOG_TAIL_LINES: usize = 25;
+
+static PATH: LazyLock<String> = LazyLock::new(|| {
+    let directories = tools::run_installer("recipe-programs.sh", &[]);
+    format!("{}:/usr/bin:/bin", directories.display())
+});
+
+/// The variables with a key and its certificates.
+static PEM: LazyLock<[(&str, String); 3]> = LazyLock::new(|| {
+    let key = KeyPair::generate().expect("a key");
+    let certificate = |name: &str| {
+        let mut parameters = CertificateParams::new(["localhost".to_owned()]).expect("a name");
+        parameters.distinguished_name.push(DnType::CommonName, name);
+        parameters.self_signed(&key).expect("a certificate").pem()
+    };
+    [
+        ("$KEY", key.serialize_pem()),
+        ("$CERTIFICATE_1", certificate("version-1")),
+        ("$CERTIFICATE_2", certificate("version-2")),
+    ]
+});
+
+/// A running Pod with the annotations of a recipe.
 pub struct Workload<'a> {
-    pub program: &'a Program,
-    /// The recipe, with the test's programs and ports.
-    values: Value,
-    /// The lines that the recipe requires in the file, with the test's paths and ports.
-    required: String,
+    pub case: &'a Case,
+    pub chart: Chart,
+    /// `None` while the program is stopped.
+    kubesup: Option<Kubesup>,
+    root: PathBuf,
     manifests: TestDir,
     data: TestDir,
-    port: Port,
-    admin_port: Port,
-    /// The port to which a proxy or a cache forwards requests.
-    pub backend_port: Port,
+    ports: [Port; 3],
+    backend_port: u16,
 }
 
-impl Workload<'_> {
-    pub fn new(program: &Program) -> Workload<'_> {
-        Workload::on_port(program, Port::reserve())
-    }
-
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the setup command is a child of the test"
-    )]
-    fn on_port(program: &Program, port: Port) -> Workload<'_> {
-        let mut recipe = program.recipe();
-        let mut required = program.block(BlockKind::RecipeLines).unwrap_or_default();
-        for (from, to) in program.replacements {
-            let is_used = recipe.contains(from) || required.contains(from);
-            assert!(is_used, "{from} is not in {recipe}{required}");
-            recipe = recipe.replace(from, to);
-            required = required.replace(from, to);
-        }
+impl<'a> Workload<'a> {
+    /// Starts the program with the unedited files.
+    pub fn start(case: &'a Case, mut chart: Chart, backend_port: u16) -> Workload<'a> {
+        // The helpers of `Kubesup` expect this name.
+        chart.set("name", "demo");
+        chart.set("files", "app");
+        let root = tempfile::tempdir().expect("a root directory");
         let mut workload = Workload {
-            program,
-            values: Value::Null,
-            required,
+            case,
+            chart,
+            kubesup: None,
+            root: root.path().to_owned(),
             manifests: TestDir::new(),
             data: TestDir::new(),
-            port,
-            admin_port: Port::reserve(),
-            backend_port: Port::reserve(),
+            ports: std::array::from_fn(|_| Port::reserve()),
+            backend_port,
         };
-        workload.values = serde_yaml::from_str(&workload.expand(&recipe)).expect("YAML");
-        // The helpers of `Kubesup` expect this name.
-        workload.set("name", "demo");
-        workload.set("files", "app");
-        workload.set("stability-window", "5s");
-        if let Some(setup) = program.setup {
-            let output = Command::new(AS_NOBODY[0])
-                .args(&AS_NOBODY[1..])
-                .args(["sh", "-c", &workload.expand(setup)])
-                .env("PATH", network::path())
-                .output()
-                .expect("unshare, of util-linux");
-            assert!(output.status.success(), "{output:?}");
+        if let Some(setup) = &case.data.setup {
+            workload.shell(setup).expect("the setup command");
         }
+        workload.write_pod();
+        workload.write(&Edit::default());
+        workload.start_in(root);
+
+        let probe = || request::send(&workload, &case.data.probe);
+        wait_for("the probe succeeds", WAIT_TIMEOUT, probe);
+        assert_eq!(workload.status()["warnings"], json!([]));
         workload
     }
 
-    /// Starts another recipe's program on `backend_port`. The program runs until the result is dropped.
-    pub fn start_backend(&self, name: &str) -> Backend {
-        let program = Program::named(name);
-        let port = Port::reserve_number(self.backend_port.number());
-        let workload = Workload::on_port(&program, port);
-        Backend {
-            _kubesup: workload.start(),
-            _directories: [workload.manifests, workload.data],
-        }
+    /// Replaces kubesup and the program as a new Pod would. Only the files and `$DATA` remain.
+    pub fn replace(&mut self) {
+        let root = self.stop().expect("a process").into_root();
+        std::fs::remove_dir_all(root.path()).expect("an old root");
+        std::fs::create_dir(root.path()).expect("a new root");
+        self.start_in(root);
     }
 
-    pub fn address(&self) -> SocketAddr {
-        self.port.address().parse().expect("an address")
-    }
-
-    pub fn connect_clients(&self) -> Clients {
-        self.program
-            .clients
-            .map_or_else(Clients::default, |connect| connect(self))
-    }
-
-    pub fn get(&self, setting: &str) -> Option<&str> {
-        self.values["podAnnotations"][format!("kubesup.dev/{setting}")].as_str()
-    }
-
-    pub fn set(&mut self, setting: &str, value: &str) {
-        self.values["podAnnotations"][format!("kubesup.dev/{setting}")] = json!(value);
-    }
-
-    pub fn remove(&mut self, setting: &str) {
-        let annotations = self.values["podAnnotations"].as_object_mut();
-        annotations
-            .expect("an object")
-            .remove(&format!("kubesup.dev/{setting}"));
-    }
-
-    fn expand(&self, text: &str) -> String {
-        let unpacked = network::programs().with_file_name("root");
-        let mut text = text.to_owned();
-        if text.contains("$TRAEFIK") {
-            text = text.replace("$TRAEFIK", &tools::install("traefik").to_string_lossy());
-        }
-        text.replace("$REQUIRED", &self.required)
-            .replace("$DATA", &self.data.path().to_string_lossy())
-            .replace("$UNPACKED", &unpacked.to_string_lossy())
-            .replace("$PORT", &self.port.number().to_string())
-            .replace("$ADMIN_PORT", &self.admin_port.number().to_string())
-            .replace("$BACKEND_PORT", &self.backend_port.number().to_string())
-    }
-
-    pub fn edit(&self, version: &str, typo: &str) {
-        self.edit_with(version, ("$TYPO", typo));
-    }
-
-    pub fn edit_with(&self, version: &str, (from, to): (&str, &str)) {
-        let (name, text) = self.program.file;
-        assert!(text.contains(from), "{from} is not in {text}");
-        let text: String = text.lines().flat_map(|line| [line.trim(), "\n"]).collect();
-        let text = self
-            .expand(&text.replace(from, to))
-            .replace("$VERSION", version)
-            .replace("$TYPO", "");
-        let mut config_map = json!({
-            "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}, "data": {name: text},
-        });
-        if let Some(script) = self.program.block(BlockKind::RecipeScript) {
-            config_map["data"]["check.sh"] = json!(script);
-        }
-        self.manifests
-            .write("config-map.yaml", &config_map.to_string());
-    }
-
-    pub fn start(&self) -> Kubesup {
-        let root = tempfile::tempdir().expect("a root directory");
-        let directory = format!("{}/svc/demo", root.path().display());
-        let in_root = |value: &Value| value.to_string().replace("/kubesup/svc/app", &directory);
-        let pod = json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": {"name": "app", "annotations": self.values["podAnnotations"]},
-            "spec": {"containers": [{"name": "app"}]},
-        });
-        self.manifests.write("pod.yaml", &in_root(&pod));
-        self.edit("version-1", "");
-
-        let command = in_root(&self.values["command"]);
-        let command: Vec<&str> = serde_json::from_str(&command).expect("a list");
-        let command = command.strip_prefix(&["/kubesup/kubesup", "run", "--"]);
+    fn start_in(&mut self, root: TempDir) {
+        let command: Vec<_> = self
+            .chart
+            .command
+            .iter()
+            .map(|it| self.expand(it))
+            .collect();
         let mut builder = Kubesup::builder()
             .under(&AS_NOBODY)
             .root(root)
             .manifests(self.manifests.path())
-            .command(command.expect("kubesup is the entrypoint"))
-            .env("PATH", &network::path());
-        for name in ["PGDATA", "XDG_CONFIG_HOME", "XDG_DATA_HOME"] {
-            builder = builder.env(name, &self.expand("$DATA"));
+            .command(&command.iter().map(String::as_str).collect::<Vec<_>>());
+        for (name, value) in self.environment() {
+            builder = builder.env(name, &value);
         }
-        let kubesup = builder.start();
-        self.wait_served(&kubesup, "version-1");
-        kubesup.wait_ready();
-        assert_eq!(status(&kubesup)["warnings"], json!([]));
-        kubesup
+        self.kubesup.insert(builder.start()).wait_ready();
     }
 
-    /// Sends the request. Returns the first of [`RESPONSES`] that arrives, and the open connection.
-    pub fn query(&self) -> io::Result<(&'static str, TcpStream)> {
-        let mut stream = connect(self.address())?;
-        let response = exchange(&mut stream, self.program.request, &RESPONSES)?;
-        Ok((response, stream))
+    /// Gives the program time for a clean shutdown. Dropping the result kills it.
+    pub fn stop(&mut self) -> Option<Kubesup> {
+        let mut kubesup = self.kubesup.take()?;
+        if !kubesup.exits_within(Duration::ZERO) {
+            kubesup.signal(15);
+            kubesup.exits_within(Duration::from_secs(3));
+        }
+        Some(kubesup)
     }
 
-    pub fn wait_served(&self, kubesup: &Kubesup, expected: &str) -> TcpStream {
-        wait_for(expected, WAIT_TIMEOUT, || match self.query() {
-            Ok((response, stream)) if response == expected => Ok(stream),
-            other => Err((other, kubesup.log())),
+    pub fn kubesup(&self) -> &Kubesup {
+        self.kubesup.as_ref().expect("a process")
+    }
+
+    pub fn status(&self) -> Value {
+        serde_json::from_str(&self.kubesup().get("/v1/status").1).expect("JSON")
+    }
+
+    pub fn history(&self) -> Vec<Value> {
+        let mut body: Value =
+            serde_json::from_str(&self.kubesup().get("/v1/history").1).expect("JSON");
+        serde_json::from_value(body["changes"].take()).expect("a list")
+    }
+
+    /// Returns stdout and stderr so far.
+    pub fn streams(&self) -> [String; 2] {
+        [self.kubesup().output(), self.kubesup().log()]
+    }
+
+    pub fn port(&self) -> u16 {
+        self.ports[0].number()
+    }
+
+    /// Replaces the variables of the test data.
+    pub fn expand(&self, text: &str) -> String {
+        let service = format!("{}/svc/demo", self.root.display());
+        let unpacked = network::programs().with_file_name("root");
+        let variables = [
+            (SERVICE_DIRECTORY, service.clone()),
+            ("$FILES", format!("{service}/files")),
+            ("$DATA", self.data.path().display().to_string()),
+            ("$UNPACKED", unpacked.display().to_string()),
+            ("$PORT_2", self.ports[1].number().to_string()),
+            ("$PORT_3", self.ports[2].number().to_string()),
+            ("$PORT", self.port().to_string()),
+            ("$BACKEND_PORT", self.backend_port.to_string()),
+        ];
+        let variables = variables.iter().chain(&*PEM);
+        variables.fold(text.to_owned(), |text, (name, value)| {
+            text.replace(name, value)
         })
+    }
+
+    /// Returns the variables for the program and the shell commands. Later entries take precedence.
+    fn environment(&self) -> impl Iterator<Item = (&str, String)> {
+        let defaults = [
+            ("PATH", &**PATH),
+            ("XDG_CONFIG_HOME", "$DATA"),
+            ("XDG_DATA_HOME", "$DATA"),
+        ];
+        let own = self.case.recipe.env.0.iter().chain(&self.case.data.env.0);
+        let all = defaults
+            .into_iter()
+            .chain(own.map(|(name, value)| (&**name, &**value)));
+        all.map(|(name, value)| (name, self.expand(value)))
+    }
+
+    /// Runs a shell command. Returns its stdout, or all its output if it fails.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the command is a child of the test"
+    )]
+    pub fn shell(&self, command: &str) -> Result<String, String> {
+        let output = Command::new(AS_NOBODY[0])
+            .args(&AS_NOBODY[1..])
+            .args(["timeout", "60", "sh", "-c", &self.expand(command)])
+            .envs(self.environment())
+            .current_dir(self.data.path())
+            .stdin(Stdio::null())
+            .output()
+            .expect("unshare, of util-linux");
+        let [stdout, stderr] =
+            [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+        if output.status.success() {
+            Ok(stdout.into_owned())
+        } else {
+            Err(format!("{}: {stdout}{stderr}", output.status))
+        }
+    }
+
+    fn write_pod(&self) {
+        let mut pod = json!({
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app"}, "spec": {"containers": [{"name": "app"}]},
+        });
+        for (key, value) in &self.chart.pod_annotations {
+            pod["metadata"]["annotations"][key] = json!(self.expand(value));
+        }
+        self.manifests.write("pod.yaml", &pod.to_string());
+    }
+
+    /// Writes the files of an edit to the ConfigMap.
+    pub fn write(&self, edit: &Edit) {
+        let mut config_map =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}});
+        for (name, text) in self.case.files(edit) {
+            let is_script = self.case.recipe.scripts.0.iter().any(|it| it.0 == name);
+            config_map["data"][name] = json!(if is_script { text } else { self.expand(&text) });
+        }
+        self.manifests
+            .write("config-map.yaml", &config_map.to_string());
     }
 }
 
-/// A running program behind a proxy or a cache.
-pub struct Backend {
-    _kubesup: Kubesup,
-    _directories: [TestDir; 2],
+impl Drop for Workload<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() && self.kubesup.is_some() {
+            let [stdout, stderr] = self.streams().map(|text| {
+                let lines: Vec<_> = text.lines().collect();
+                lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
+            });
+            report(&format!("stdout:\n{stdout}\nstderr:\n{stderr}\n"));
+        }
+        self.stop();
+    }
+}
+
+/// Prints text after the name of the current thread, which names the recipe and the scenario.
+#[expect(
+    clippy::print_stdout,
+    clippy::disallowed_macros,
+    reason = "the test runner captures only these macros"
+)]
+pub fn report(text: &str) {
+    println!(
+        "{}: {text}",
+        std::thread::current().name().unwrap_or_default()
+    );
 }
