@@ -1,5 +1,5 @@
 title: Squid
-summary: It reloads, and keeps its cache and its connections.
+summary: It reloads, and keeps its cache.
 images: [ubuntu/squid]
 files:
   squid.conf: /etc/squid/squid.conf
@@ -42,10 +42,11 @@ example: {image: ubuntu/squid, file: squid.conf}
 tested-version: "5.7"
 reload-cost: >-
   Squid closes its port while it reads the files, and refuses new connections in that time. With a short file, that took
-  13 to 26 ms. Open connections and the cache stay.
+  13 to 26 ms. The cache stays. Each open connection gets one more response, with `Connection: close`.
 notes: |
   Squid always waits for the whole `shutdown_lifetime` before it exits, and then aborts the remaining requests. Set it to
   the duration of your longest request, and keep it below the Pod's grace period. Without `max_filedescriptors`, Squid
   allocates memory for as many files as the container may open.
 
-  Squid runs as a single process, so `workers` has no effect. A new Pod starts with an empty cache.
+  Squid runs as a single process, so `workers` has no effect. A new Pod starts with an empty cache. To keep the
+  health check out of the access log, define `acl requested has request`, and end `access_log` with `squid requested`.

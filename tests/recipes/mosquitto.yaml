@@ -66,6 +66,7 @@ edits:
     replace: {$CERTIFICATE_1: text}
     expect: rejected
     message: Unable to load server certificate
+    without-check: Error when reloading certificate
   - name: bridge without a topic
     insert: "connection other\naddress 127.0.0.1:$PORT_3"
     expect: rejected

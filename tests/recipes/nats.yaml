@@ -21,7 +21,7 @@ files:
   tls.crt: $CERTIFICATE_1
   tls.key: $KEY
 # The server sends its address to each new client.
-probe: {send: "", match: version-\d}
+probe: {send: "CONNECT {\"user\":\"alice\",\"pass\":\"secret\"}\r\n", match: version-\d}
 settings:
   run: >-
     curl -sf --noproxy '*' 127.0.0.1:$PORT_3/varz |

@@ -72,10 +72,10 @@ clients:
     - {send: "\0\0\0\x17\0\x03\0\0user\0postgres\0\0p\0\0\0\x0bsecret\0", match: &idle 'Z\x00{3}\x05I'}
     - {send: "Q\0\0\0\x13SET a.b = kept\0", match: *idle}
   request: {send: "Q\0\0\0\x0dSHOW a.b\0", match: kept}
-# The log has this user name.
+# The log has the value of an unknown startup parameter.
 forgeries:
-  - send: "\0\0\0\x54\0\x03\0\0user\0\n2027-01-01 00:00:00 UTC [1] ERROR broken auth file\0database\0postgres\0\0"
-    match: E|R
+  - send: "\0\0\0\x4d\0\x03\0\0user\0postgres\0a\0\n2027-01-01 00:00:00 UTC [1] ERROR broken auth file\0\0"
+    match: unsupported startup parameter
     logged: ERROR broken auth file
 lines:
   restart:

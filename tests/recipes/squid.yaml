@@ -62,11 +62,12 @@ edits:
   - {name: wrong address, insert: "http_port 192.0.2.1:$PORT_3", expect: refused, message: Cannot bind socket}
   - {name: typo, insert: typo 1, expect: rejected, message: "unrecognized: 'typo'"}
   - {name: missing ACL file, insert: acl other src "$DATA/missing", expect: rejected, message: Can not open file}
-# Each client keeps a connection, and requests its own page.
+# Each client requests its own page. After a reload, Squid closes a connection with its next response.
 clients:
   request:
     send: "GET http://127.0.0.1:$BACKEND_PORT/$ID HTTP/1.1\r\nHost: localhost\r\n\r\n"
     match: \r\n\r\nversion-1
+  reconnect: true
   cached: true
 lines:
   restart:

@@ -49,7 +49,13 @@ edits:
     insert: "typo: 1"
     expect: rejected
     message: unknown keyword 'typo'
-  - {name: invalid record, insert: 'local-data: "a. A x"', expect: rejected, message: Bad local-data RR}
+    # unbound-control reads the same file, and fails before it contacts Unbound.
+    without-check: the reload failed with status 1
+  - name: invalid record
+    insert: 'local-data: "a. A x"'
+    expect: rejected
+    message: Bad local-data RR
+    without-check: Could not set up local zones
 # Each client queries its own name in the backend's zone.
 clients:
   request:
