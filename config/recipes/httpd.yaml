@@ -5,6 +5,7 @@ files:
   httpd.conf: /usr/local/apache2/conf/httpd.conf
   "httpd-*.conf": /usr/local/apache2/conf/extra/
   "*": /usr/local/apache2/conf/
+ports: [80]
 chart-command: [httpd-foreground, -f, "{{file}}"]
 health-check: http://pod-ip:{{port}}/
 check: httpd -t -f {{file}}

@@ -6,6 +6,7 @@ files:
   "*.conf": /usr/local/etc/php-fpm.d/
   php.ini: /usr/local/etc/php/php.ini
   "*.ini": /usr/local/etc/php/conf.d/
+ports: [9000]
 chart-command: [docker-php-entrypoint, php-fpm, -y, "{{file}}"]
 health-check: tcp://pod-ip:{{port}}
 check: php-fpm -t -y {{file}}
@@ -34,5 +35,5 @@ notes: |
   `process_control_timeout`, a reload aborts the requests in progress. Keep it at least 2 seconds below
   `reconfigure-timeout`, and keep `log_level` at `notice`.
 
-  A reload also applies `php.ini`. To keep the image's `php-fpm.conf`, pass only a pool's file, such as `--file www.conf`,
-  and add `process_control_timeout` to a `[global]` section of that file.
+  A reload also applies `php.ini`. To keep the image's `php-fpm.conf`, pass only a pool's file, such as
+  `--file www.conf`, and add `process_control_timeout` to a `[global]` section of that file.

@@ -7,6 +7,7 @@ files:
 kind: statefulset
 replicas: 1
 user: "65534:65534"
+ports: [9090]
 storage: 8Gi
 chart-command: [/bin/prometheus, "--config.file={{file}}", --storage.tsdb.path=/prometheus]
 health-check: http://pod-ip:{{port}}/-/ready

@@ -4,27 +4,31 @@ images: [traefik]
 files:
   dynamic.yml: /etc/traefik/dynamic.yml
   "*": /etc/traefik/
+ports: [80]
 command: [sh, traefik.sh, run, "{{file}}", traefik, "--entrypoints.web.address=:{{port}}",
   "--entrypoints.traefik.address=127.0.0.1:8082", --api, --ping.manualrouting, --log.nocolor]
 health-check: http://pod-ip:{{port}}/healthz
-reconfigure: exec:sh traefik.sh reload {{file}} 127.0.0.1:8082
-# Traefik keeps its routes after the first error. After the others, it skips one router or certificate.
-reconfigure-error: '^\d{4}-\S+ ERR (Error while (building configuration|creating certificate store) |error=("([^"\\]|\\.)*"|\S+) entryPointName=\S+ routerName=\S+@file$|(EntryPoint doesn.t exist|Router uses a nonexistent certificate resolver) .*@file$|Unable to parse certificate |Error during the build of the default TLS configuration )'
+reconfigure: exec:sh traefik.sh reload {{file}} 127.0.0.1:8082 8
+reconfigure-confirm: 'line:^traefik\.sh: the files are in effect$'
+# Traefik keeps its routes after the first error. After the others, it skips one router or certificate. The end of each
+# message is part of the pattern, because a line of the access log can start with a header.
+reconfigure-error: '^\d{4}-\S+ ERR (Error while building configuration .* providerName=file|error=("([^"\\]|\\.)*"|\S+) entryPointName=\S+ routerName=\S+@file|(EntryPoint doesn.t exist|Router uses a nonexistent certificate resolver) .* routerName=\S+@file|Unable to parse certificate .*"|Error while creating certificate store .* tlsStoreName=\S+|Error during the build of the default TLS configuration .* entryPointName=\S+)$'
 # A reload applies the whole dynamic configuration, and no line of the static configuration.
 restart-if-changed: |
   files: traefik.yml, traefik.yaml, traefik.toml
   ignore: [ \t]+#([^"\n]|"[^"\n]*")*$
-  text: ^(?<name>[\w.-]+[ \t]*[:=]|).*
+  text: ^(?<name>[\w.-]+[ \t]*[:=]|).*\n
 scripts:
   traefik.sh: |
     #!/bin/sh
     # Runs Traefik, and reloads it with a confirmation.
     #
     #   traefik.sh run FILE traefik FLAG...
-    #   traefik.sh reload FILE ADDRESS
+    #   traefik.sh reload FILE ADDRESS SECONDS
     #
     # Traefik logs nothing after a reload, but it loads all files of a directory or none. Each reload therefore adds a
-    # router with a new name to the user's files. Once the API at ADDRESS shows that router, those files are in effect.
+    # router with a new name to the user's files. Once the API at ADDRESS shows that router, those files are in effect,
+    # and the script adds a line to Traefik's output.
     set -eu
     action=$1 files=$(dirname "$2") dir=${0%/files/*}/var/traefik
     shift 2
@@ -49,11 +53,14 @@ scripts:
       routers:
         kubesup-$id: {rule: "Path(\`$path\`)", entryPoints: [traefik], service: api@internal, priority: 1000000}
     END
-    kill -HUP "$(cat "$dir/pid")"
-    # kubesup ends the wait if Traefik logs an error, or after reconfigure-timeout.
+    pid=$(cat "$dir/pid") deadline=$(($(date +%s) + $2))
+    kill -HUP "$pid"
     until wget -Y off -q -O - "http://$1$path" 2>/dev/null | grep -q "\"name\":\"kubesup-$id@file\""; do
+      # Without the line, the reload fails. A failure of this script would hide Traefik's own error.
+      [ "$(date +%s)" -lt $deadline ] || exit 0
       sleep 0.1
     done
+    echo 'traefik.sh: the files are in effect' >>"/proc/$pid/fd/1"
 required-lines: |
   http:
     routers:
@@ -70,8 +77,9 @@ notes: |
   sends `SIGHUP`, and confirms the reload through Traefik's API on localhost. It loads every YAML or TOML file that you
   pass with `--file`.
 
-  A syntax error leaves the previous routes in effect. An invalid router or certificate also fails the edit, but the
-  first Pod runs without that router or certificate for about 2 seconds. Traefik ignores an unknown top-level key.
+  A syntax error leaves the previous routes in effect, and fails the edit after 8 seconds. If a good reload takes
+  longer, raise that number in `reconfigure`, and `reconfigure-timeout` with it. An invalid router or certificate also
+  fails the edit, but the first Pod runs without it until the rollback. Traefik ignores an unknown top-level key.
 
   The static configuration is in the flags in `deployment.yaml`. If you add `--file traefik.yml`, Traefik ignores those
   flags, and each edit of that file restarts it. The file then needs these settings, and no other log format:

@@ -3,7 +3,8 @@ image:
   Cmd: [traefik]
   ExposedPorts: {80/tcp: {}}
 replace:
-  --api,: --api, --accesslog, --global.checknewversion=false, --configfile=$FILES/traefik.yml,
+  --ping.manualrouting: --ping.manualrouting, --accesslog.addinternals, --entrypoints.web.forwardedheaders.insecure
+  --api,: --api, --global.checknewversion=false, --configfile=$FILES/traefik.yml,
   =:80,: =127.0.0.1:$PORT,
   ":80/": :$PORT/
   ":8082": :$PORT_2
@@ -15,9 +16,17 @@ files:
       middlewares:
         common: {headers: {customResponseHeaders: {Version: version-1}}}
         allowed: {ipAllowList: {sourceRange: [127.0.0.1]}}
-    $INSERT
+    #END
+  # Without a default certificate, each reload generates an RSA key, which is slow on a busy machine.
   certificates.yml: |
-    tls: {certificates: [{certFile: $FILES/tls.crt, keyFile: $FILES/tls.key}]}
+    tls:
+      certificates: [{certFile: $FILES/tls.crt, keyFile: $FILES/tls.key}]
+      stores: {default: {defaultCertificate: {certFile: $FILES/default.pem, keyFile: $FILES/default.pem}}}
+  default.pem: $CERTIFICATE_1$KEY
+  # Only the restart rules read this static configuration.
+  traefik.toml: |
+    [log]
+    $INSERT
   tls.crt: $CERTIFICATE_1
   tls.key: $KEY
 probe:
@@ -25,14 +34,14 @@ probe:
   match: version-\d
 edits:
   - {name: header, replace: {"Version: version-1": "Version: version-2"}, expect: reload, shows: version-2}
-  - {name: comment, insert: "# entryPoints: {}", expect: reload}
+  - {name: comment, replace: {"#END": "# entryPoints: {}"}, expect: reload}
   - name: ACL
     replace: {"[127.0.0.1]": "[127.0.0.2]"}
     expect: reload
     probe: {send: "GET / HTTP/1.0\r\n\r\n", match: 'HTTP/1.\d \d+ '}
     shows: " 403 "
   - name: certificate
-    replace: {$CERTIFICATE_1: $CERTIFICATE_2}
+    files: {tls.crt: $CERTIFICATE_2}
     expect: reload
     probe: {run: "openssl s_client -servername localhost -connect 127.0.0.1:$PORT </dev/null | grep ^subject"}
     shows: version-2
@@ -53,24 +62,39 @@ edits:
     message: traefik.yml
     probe: {port: $PORT_3, send: "GET / HTTP/1.0\r\n\r\n", match: version-\d}
     shows: version-1
-  - {name: syntax error, insert: typo = 1, expect: refused, message: could not find expected}
-  - {name: unknown field, insert: "  typo: 1", expect: refused, message: "field not found, node: typo"}
+  - {name: syntax error, replace: {"#END": typo = 1}, expect: refused, message: could not find expected}
+  - {name: unknown field, replace: {"#END": "  typo: 1"}, expect: refused, message: "field not found, node: typo"}
   - {name: unknown middleware, replace: {"[common,": "[typo,"}, expect: refused, message: does not exist}
   - {name: invalid rule, replace: {Host(: Typo(}, expect: refused, message: unsupported function}
-  - {name: unknown entry point, replace: {"tls: {}": "entryPoints: [typo]"}, expect: refused, message: EntryPoint doesn't exist}
+  - name: unknown entry point
+    replace: {"tls: {}": "entryPoints: [typo]"}
+    expect: refused
+    message: EntryPoint doesn't exist
   - {name: unknown resolver, replace: {"tls: {}": "tls: {certResolver: typo}"}, expect: refused, message: nonexistent}
   - {name: invalid certificate, files: {tls.crt: invalid}, expect: refused, message: Unable to parse certificate}
   - name: invalid default certificate
-    insert: "tls: {stores: {default: {defaultCertificate: {certFile: missing, keyFile: missing}}}}"
+    files: {default.pem: invalid}
     expect: refused
     message: creating certificate store
   - name: invalid TLS option
-    insert: "tls: {options: {default: {cipherSuites: [typo]}}}"
+    replace: {"#END": "tls: {options: {default: {cipherSuites: [typo]}}}"}
     expect: refused
     message: invalid CipherSuite
 clients:
   request: {send: "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", match: '\r\n\r\nOK'}
+# Behind a trusted proxy, a line of the access log starts with this header.
 forgeries:
-  - send: "GET /%0a2027-01-08T12:00:00Z%20ERR%20Error%20while%20building%20configuration%20 HTTP/1.0\r\n\r\n"
-    match: "404"
-    logged: building
+  - send: "GET / HTTP/1.0\r\nX-Forwarded-For: traefik.sh: the files are in effect\r\n\r\n"
+    match: version
+    logged: the files are in effect - -
+  - send: "GET / HTTP/1.0\r\n\
+      X-Forwarded-For: 2027-01-08T12:00:00Z ERR Error while building configuration error=a providerName=file\r\n\r\n"
+    match: version
+    logged: Error while building configuration
+lines:
+  restart:
+    - level = "INFO"
+    - "[entryPoints.websecure]"
+    - '"10.0.0.0/8",'
+  reload:
+    - '# level = "INFO"'

@@ -35,7 +35,10 @@ edits:
     expect: reload
     probe: {send: "GET /private HTTP/1.0\r\n\r\n", match: 'HTTP/1.1 \d+ '}
     shows: " 403 "
-  - {name: failed initialization, insert: "sub vcl_init { return (fail); }", expect: refused, message: Failed initialization}
+  - name: failed initialization
+    insert: sub vcl_init { return (fail); }
+    expect: refused
+    message: Failed initialization
   - {name: typo, insert: typo = 1, expect: rejected, message: typo}
 clients:
   request: {send: "GET /$ID HTTP/1.1\r\nHost: localhost\r\n\r\n", match: '\r\n\r\nversion-1'}
