@@ -14,8 +14,8 @@ health-check: http://pod-ip:{{port}}/-/ready
 check: promtool check config {{file}}
 reconfigure: signal:HUP
 # The alternatives are the formats of Prometheus 2 and 3.
-reconfigure-confirm: 'line:^(ts=\S+ caller=\S+ level=info|time=\S+ level=INFO source=\S+) msg="Completed loading of configuration file" '
-reconfigure-error: '^(ts=\S+ caller=\S+ level=error|time=\S+ level=ERROR source=\S+) msg="(Error reloading config|Failed to apply configuration)" '
+reconfigure-confirm: 'line:^(ts=\S+ caller=\S+ level=info|time=\S+ level=INFO source=\S+) msg="Completed loading of configuration file"'
+reconfigure-error: '^(ts=\S+ caller=\S+ level=error|time=\S+ level=ERROR source=\S+) msg="(Error reloading config|Failed to apply configuration)"'
 # A reload leaves the old external labels in the templates of alerts. The labels have arbitrary names, so the second
 # section removes the other top-level blocks and global settings, and compares the rest.
 restart-if-changed: |
