@@ -16,7 +16,7 @@ chart-command: [/docker-entrypoint.sh, mosquitto, -c, "{{file}}"]
 health-check: tcp://pod-ip:{{port}}
 check: sh check.sh {{file}}
 reconfigure: signal:HUP
-# Mosquitto prints this line before it reads the file. Only the error pattern can detect a refusal.
+# Mosquitto prints this line before it reads the file. Only the error pattern can detect a rejected file.
 reconfigure-confirm: 'line:^([\[\d][\]\dTZ :./+-]*: )?Reloading config\.$'
 reconfigure-error: '^([\[\d][\]\dTZ :./+-]*: )?(Error: (Unknown configuration variable|It is not currently possible|Invalid (\S+ value|bridge configuration)|Empty \S+ value|Duplicate \S+ value|Invalid line in acl_file|Unable to open (pw|acl_|psk_)file)|Error (found at|opening (password|acl|psk) file|when reloading certificate)|(password|acl)-file: Error:)'
 # The list has what a reload applies. It omits the paths of the password, ACL and PSK files, because 2.0 ignores their

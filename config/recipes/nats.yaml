@@ -14,7 +14,7 @@ check: nats-server -t -c {{file}}
 reconfigure: signal:HUP
 reconfigure-confirm: 'line:^\[\d+\] (\d{4}/\d\d/\d\d [\d:.]+ )?\[INF\] Reloaded server configuration\b'
 reconfigure-error: '^\[\d+\] (\d{4}/\d\d/\d\d [\d:.]+ )?(\[ERR\] Failed to reload server configuration|\[WRN\] Can.t start JetStream): '
-# NATS refuses a reload that changes a setting that it cannot apply, so an omission here fails an edit visibly.
+# NATS rejects a reload that changes a setting that it cannot apply, so an omission here fails an edit visibly.
 restart-if-changed: |
   files: {{name}}, *.conf, *.json
   ignore: [ \t]+(#|//).*
