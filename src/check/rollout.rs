@@ -265,51 +265,38 @@ fn unchecked_leader(settings: &Settings) -> Option<Finding> {
     Some(finding.with_setting(Key::Check).with_suggestion(&fix))
 }
 
-/// Warns if a running program can get an edit without both a check and a confirmed reload.
+/// Warns if a running program can get an edit without a confirmed reload.
 fn unconfirmed_reload(target: &Target<'_>) -> Option<Finding> {
     let settings = target.settings;
-    let package = target.package();
-    // `None` means that the image may contain the hook.
-    let has_hook = |hook| package.as_ref().map(|it| it.hooks.contains_key(&hook));
-    let mut gaps = Vec::new();
-    match settings.reconfigure {
-        Some(Reconfigure::Restart) => return None,
+    let gap = match settings.reconfigure {
         Some(Reconfigure::Signal(_) | Reconfigure::None)
             if settings.reconfigure_confirm.is_none() =>
         {
-            gaps.push(NO_CONFIRMATION);
+            NO_CONFIRMATION
         }
-        None if !has_hook(Hook::Reconfigure)? => {
-            // An edit that no hook reloads restarts the program.
-            if !rolls_out_files(settings)
-                || restarts::for_service_files(package.as_ref()?, settings)
+        Some(_) => return None,
+        None => {
+            // Without the package, the image may contain a hook.
+            let package = target.package()?;
+            let hooks = [Hook::Reconfigure, Hook::FileUpdated];
+            // An edit that no hook reloads can restart the program.
+            if hooks.iter().any(|hook| package.hooks.contains_key(hook))
+                || !rolls_out_files(settings)
+                || restarts::for_service_files(&package, settings)
             {
                 return None;
             }
-            if !has_hook(Hook::FileUpdated)? {
-                gaps.push(NO_RELOAD);
-            }
+            NO_RELOAD
         }
-        _ => {}
-    }
-    if settings.check.is_none() && has_hook(Hook::Check) == Some(false) {
-        gaps.push(NO_CHECK);
-    }
-    let key = gaps.first()?.key;
-    let (causes, mut fixes): (Vec<_>, Vec<_>) = gaps.iter().map(|gap| (gap.cause, gap.fix)).unzip();
-    fixes.push(
-        "or set kubesup.dev/reconfigure: restart, or run kubectl rollout restart after each edit",
-    );
-    let effect = if key == NO_CHECK.key {
-        "only the reload can reject a mistake, and kubesup rollout status --wait exits with status 3 after a change to a Secret"
-    } else {
-        "an edit that the program ignores reaches every Pod, and kubesup rollout status --wait exits with status 3"
     };
-    let text = format!("{}, so {effect}", causes.join(" and "));
+    let text = format!(
+        "{}, so an edit that the program ignores reaches every Pod, and kubesup rollout status --wait exits with status 3",
+        gap.cause
+    );
     Some(
         Finding::new(Rule::RolloutUnconfirmedReload, text)
-            .with_setting(key)
-            .with_suggestion(&fixes),
+            .with_setting(gap.key)
+            .with_suggestion(&[gap.fix, "or set kubesup.dev/reconfigure: restart"]),
     )
 }
 
@@ -337,11 +324,5 @@ const NO_RELOAD: Gap = Gap {
 const NO_CONFIRMATION: Gap = Gap {
     key: Key::Reconfigure,
     cause: "the program does not confirm a reload",
-    fix: "add a confirmation: kubesup.dev/reconfigure-confirm: workers (or output:TEXT), with reconfigure-timeout: 10s",
-};
-
-const NO_CHECK: Gap = Gap {
-    key: Key::Check,
-    cause: "no check tests the new files",
-    fix: "add the program's own configuration test: kubesup.dev/check: COMMAND, or a check hook",
+    fix: "add a confirmation: kubesup.dev/reconfigure-confirm: workers (or line:REGEX), with reconfigure-timeout: 10s",
 };

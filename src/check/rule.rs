@@ -90,7 +90,7 @@ rules! {
     LargeGroupRole "large-group-role" Warning "A workload or its autoscaler specifies more than 200 Pods, but the Role lacks the permission for a large group, so a canary rollout applies no edit";
     WorkloadRole "workload-role" Warning "The Role for a canary rollout does not match the kind or the name of the workload, so an edit does not wait for a rolling update";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
-    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a check, a confirmation of its reload, or a reload for a Habitat package's ConfigMap of files, so an edit that the program ignores can reach every Pod";
+    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a confirmation of its reload, or a reload for a Habitat package's ConfigMap of files, so an edit that the program ignores can reach every Pod";
     Recipe "recipe" Warning "The image has a recipe, but the container reloads without that recipe's restart rules, error pattern or confirmation, so an edit can succeed without taking effect";
     LeaderHealthCheck "leader-health-check" Warning "A leader has no health check, or one that only tests a port, so it keeps the Lease if its program hangs";
     LeaderCheckSetting "leader-check-setting" Warning "A leader has the `check` setting, which cannot test the leader's files on a follower";

@@ -218,7 +218,7 @@ fn canary_with(annotations: &str, names: &[&str]) -> String {
 }
 
 #[test]
-fn canary_warns_if_reload_has_no_check() {
+fn canary_accepts_confirmed_reload_without_check() {
     let signal = "kubesup.dev/reconfigure: 'signal:HUP', kubesup.dev/reconfigure-confirm: workers";
     for (annotations, hook) in [
         (signal, "init"),
@@ -226,8 +226,7 @@ fn canary_warns_if_reload_has_no_check() {
         ("kubesup.dev/files: hooks", "file-updated"),
         ("", "reconfigure"),
     ] {
-        let unchecked = ("rollout-unconfirmed-reload", "kubesup.dev/check");
-        assert_findings(&canary_with(annotations, &[hook]), &[unchecked]);
+        assert_findings(&canary_with(annotations, &[hook]), &[]);
         assert_findings(&canary_with(annotations, &[hook, "check"]), &[]);
         let setting = format!("kubesup.dev/check: 'true', {annotations}");
         assert_findings(&canary_with(&setting, &[hook]), &[]);
