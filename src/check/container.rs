@@ -81,7 +81,10 @@ fn signal_to_shell(target: &Target<'_>, command: &[String]) -> Option<Finding> {
 fn copy_from_other_image(subject: &Subject) -> Option<Finding> {
     let own = subject.manifest()?;
     let is_copy = |container: &&Container| {
+        let mut words = container.command.iter().chain(&container.args).flatten();
+        // The initial content of a volume claim does not follow the image.
         Entrypoint::from_container(container, false).subcommand() == Some("copy")
+            && !words.any(|word| word.starts_with("--once-into"))
     };
     let init_containers = subject.pod.spec.as_ref()?.init_containers.iter().flatten();
     let copies: Vec<_> = init_containers.filter(is_copy).collect();

@@ -37,6 +37,17 @@ impl Files {
         Some((if pattern.contains('*') { name } else { pattern }, path))
     }
 
+    /// Returns whether a path is in a directory whose files the main file includes, such as `conf.d`.
+    pub fn is_included(&self, path: &str) -> bool {
+        let Some((_, main)) = self.main() else {
+            return false;
+        };
+        self.entries().any(|(pattern, target)| {
+            let is_directory = pattern != ANY && target.ends_with('/');
+            is_directory && path.starts_with(target) && !main.starts_with(target)
+        })
+    }
+
     /// Returns the place of the file with this relative path, from the first entry that applies.
     pub fn place(&self, file: &str) -> Option<Place> {
         let mut entries = self.entries().enumerate();

@@ -239,7 +239,13 @@ fn documented_messages_match_real_output() {
 /// An edit that the program refuses delays endpoint changes for the whole timeout.
 #[test]
 fn each_confirmation_has_short_timeout() {
+    // `init` adds the timeout to the confirmation of a recipe.
+    let recipes: Vec<_> = files(BlockKind::Recipe)
+        .into_iter()
+        .map(|it| it.location)
+        .collect();
     let blocks = super::blocks::blocks().into_iter();
+    let blocks = blocks.filter(|block| !recipes.contains(&block.location));
     let mut texts: Vec<_> = blocks.map(|it| (it.location, it.text)).collect();
     let roots = ["examples", "manifests", "src/cli/commands/init/starter"];
     let mut paths = Vec::from(roots.map(|it| repository().join(it)));

@@ -220,12 +220,10 @@ pub enum BlockKind {
     Message,
     /// Output after a failed edit, which a test in `tests/rollout` compares with the real output.
     RolloutFailure,
-    /// Chart values that the `recipes` module runs with the real program.
+    /// A recipe file, from which `tests/cli/init/own_recipe.rs` creates a project.
     Recipe,
-    /// The lines that a recipe requires in the program's file, which the `recipes` module adds to its own.
+    /// The lines that a recipe requires in the program's file, which the `recipes` module or a node test uses.
     RecipeLines,
-    /// The check of a recipe, which the `recipes` module runs.
-    RecipeScript,
     /// Lines of a file in `examples/demo`.
     DemoExcerpt,
     /// A part of the `/services` response, which `tests/node/readme.sh` compares with the real response.
@@ -238,13 +236,8 @@ pub enum BlockKind {
 
 const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "apiVersion: ", BlockKind::Manifest),
-    ("yaml", "command: [/kubesup/", BlockKind::Recipe),
-    ("ini", "[global]\n", BlockKind::RecipeLines),
-    ("ini", "[pgbouncer]\n", BlockKind::RecipeLines),
-    ("conf", "server:\n", BlockKind::RecipeLines),
-    ("vcl", "sub vcl_recv ", BlockKind::RecipeLines),
-    ("yaml", "http:\n  routers:", BlockKind::RecipeLines),
-    ("bash", "#!/bin/sh\n", BlockKind::RecipeScript),
+    ("yaml", "files:", BlockKind::Recipe),
+    ("conf", "", BlockKind::RecipeLines),
     ("yaml", "kubesup.dev/", BlockKind::Annotations),
     ("yaml", "metadata:\n  name: postgres", BlockKind::Exports),
     ("handlebars", "add_header Database ", BlockKind::Template),
@@ -289,6 +282,7 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "generatorOptions:", BlockKind::Project),
     ("yaml", "- name: web-templates", BlockKind::Project),
     ("yaml", "extraInitContainers:", BlockKind::OtherTool),
+    ("yaml", "entryPoints:", BlockKind::OtherTool),
     ("yaml", "replacements:", BlockKind::OtherTool),
     ("yaml", "resource.customizations.", BlockKind::OtherTool),
     ("dockerfile", "", BlockKind::OtherTool),

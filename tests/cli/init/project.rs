@@ -2,11 +2,12 @@
 
 use std::fs;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{bash, parse};
 use crate::support::image_tool::with_image;
 use crate::support::package::TestDir;
+use crate::support::recipes::{Case, names};
 
 /// A new project.
 pub struct Project {
@@ -14,13 +15,14 @@ pub struct Project {
     pub workload: Value,
 }
 
-/// Returns a directory whose tool reports the layout of this image from `data/images.yaml`.
+/// Returns a directory whose tool reports this image as `tests/recipes` describes it.
 pub fn with_known_image(reference: &str) -> TestDir {
-    let images: Value = serde_yaml::from_str(include_str!("data/images.yaml")).expect("YAML");
-    let repository = reference.split(':').next().expect("a name");
-    let mut config = images.get(repository).expect(repository).clone();
-    config["Cmd"] = json!(["program"]);
-    with_image(&config)
+    let repository = |image: &str| image.split(':').next().map(str::to_owned);
+    let mut cases = names("config/recipes")
+        .into_iter()
+        .map(|it| Case::load(&it));
+    let case = cases.find(|it| repository(&it.recipe.example.image) == repository(reference));
+    with_image(&case.expect(reference).data.image)
 }
 
 /// Creates each file that a command passes and that does not exist, and runs the command.

@@ -36,7 +36,9 @@ fn image_and_file_suffice_for_both_nginx_layouts() {
         ("nginx", 80, false),
         ("nginxinc/nginx-unprivileged", 8080, true),
     ] {
-        let dir = with_known_image(image);
+        let user = if has_copy { "101" } else { "" };
+        let ports = json!({format!("{port}/tcp"): {}});
+        let dir = with_image(&json!({"Cmd": ["nginx"], "User": user, "ExposedPorts": ports}));
         let project = Project::new(&dir, &format!("--image {image}:1.30 --file default.conf"));
         project.assert_no_warning();
         for (setting, value) in [
@@ -83,7 +85,7 @@ fn each_documented_command_passes_strict_check() {
 #[test]
 #[ignore = "needs kubectl: run make test"]
 fn command_with_all_flags_keeps_them_and_gains_restart_rules() {
-    let commands = include_str!("data/full-commands.txt").lines();
+    let commands = include_str!("full-commands.txt").lines();
     for command in commands.filter(|line| !line.starts_with('#')) {
         let dir = with_known_image(word_after(command, "--image "));
         let project = Project::from_command(&dir, command);
@@ -229,6 +231,55 @@ fn asks_for_path_of_unknown_file() {
 }
 
 #[test]
+fn check_tests_file_that_program_reads() {
+    for (flags, main) in [
+        (
+            "--file my.conf=/etc/nginx/nginx.conf",
+            "/etc/nginx/nginx.conf",
+        ),
+        (
+            "--file nginx.conf=/srv/n.conf -- nginx -c nginx.conf",
+            "/srv/n.conf",
+        ),
+        (
+            "--file my.conf -- nginx -c my.conf",
+            "/kubesup/svc/web/files/my.conf",
+        ),
+        (
+            "--file nginx.conf=/etc/nginx/conf.d/site.conf",
+            "/etc/nginx/nginx.conf",
+        ),
+        (
+            "--file a.conf --file start.sh -- sh start.sh",
+            "/etc/nginx/nginx.conf",
+        ),
+    ] {
+        let project = Project::new(
+            &with_known_image("nginx"),
+            &format!("--image nginx {flags}"),
+        );
+        let check = format!("nginx -t -c {main}");
+        assert_eq!(project.setting("check"), Some(&*check), "{flags}");
+    }
+}
+
+#[test]
+fn chart_guide_has_rules_of_recipe() {
+    let page = repository().join("docs/how-to/add-kubesup-to-a-chart.md");
+    let page = fs::read_to_string(page).expect("a page");
+    let block = page.split("```").find_map(|it| it.strip_prefix("yaml\n"));
+    let (_, printed) = bash(&TestDir::new(), "kubesup recipes nginx");
+    let [shown, printed] = [block.expect("values"), &printed].map(|it| parse(it).remove(0));
+    for name in ["restart-if-changed", "reconfigure-error"] {
+        let key = format!("kubesup.dev/{name}");
+        assert_eq!(
+            shown["podAnnotations"][&key],
+            printed["podAnnotations"][&key]
+        );
+    }
+}
+
+#[test]
 fn asks_for_port_that_image_does_not_tell() {
     let dir = with_image(&json!({"Cmd": ["nginx"]}));
     assert_rejected(&dir, "--image nginx --file a.conf", &["pass --port"]);
@@ -265,7 +316,7 @@ fn script_is_added_only_if_command_uses_it() {
 
 #[test]
 fn project_without_files_gets_only_workload() {
-    let project = Project::new(&with_known_image("nats"), "--image nats");
+    let project = Project::new(&with_image(&json!({"Cmd": ["program"]})), "--image nats");
     assert_eq!(project.workload["spec"]["replicas"], 1);
     assert_eq!(project.container()["args"], json!(["program"]));
     assert_eq!(project.setting("reconfigure"), None);

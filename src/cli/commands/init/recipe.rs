@@ -1,5 +1,7 @@
 //! Chooses the recipe of a project, and applies it to the user's files.
 
+use std::path::Path;
+
 use kubesup_recipes::workload::Port;
 use kubesup_recipes::{Placeholders, Recipe, for_image};
 
@@ -55,10 +57,14 @@ pub(super) fn main_file<'a>(
     arguments: &Arguments,
     files: &'a [ConfigFile],
 ) -> Option<&'a ConfigFile> {
-    let candidates = || {
-        let is_script = |file: &&ConfigFile| recipe.scripts.contains_key(&file.path);
-        files.iter().filter(move |file| !is_script(file))
+    let is_candidate = |file: &&ConfigFile| {
+        let is_script = recipe.scripts.contains_key(&file.path)
+            || Path::new(&file.path).extension() == Some("sh".as_ref())
+            || file.content.starts_with(b"#!");
+        let destination = file.destination.as_deref();
+        !is_script && !destination.is_some_and(|path| recipe.files.is_included(path))
     };
+    let candidates = || files.iter().filter(is_candidate);
     let Some((_, path)) = recipe.files.main() else {
         return candidates().next();
     };

@@ -24,9 +24,9 @@ pub(super) struct Claims {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum StorageError {
     #[error(
-        "cannot keep the data in {}, because the Pods of a {} have no volume claims, and a new container starts without \
+        "cannot keep the data in {}, because the Pods of a {kind:?} have no volume claims, and a new container starts without \
          it; pass --kind statefulset, or --storage none if the data is disposable",
-        .paths.join(", "), .kind.resource()
+        .paths.join(", ")
     )]
     NoClaims { paths: Vec<String>, kind: Kind },
     #[error(
