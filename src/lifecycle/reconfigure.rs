@@ -32,8 +32,9 @@ pub(super) enum ReloadStep {
     Notifying,
     /// The hook or the method has succeeded, and the program must confirm the reload by this time.
     Confirming { until: Duration },
-    /// The reload has succeeded, unless the program prints the line in `reconfigure-error` before this time.
-    AwaitingError { until: Duration },
+    /// The reload ends with the exit status of its hook or method, unless the program prints the line in
+    /// `reconfigure-error` before this time.
+    AwaitingError { until: Duration, code: i32 },
 }
 
 /// The reload state of one main process.

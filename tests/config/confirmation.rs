@@ -126,3 +126,9 @@ fn error_line_fails_reload_without_its_confirmation() {
         "kubesup.dev/reconfigure-timeout": "1h",
     }));
 }
+
+#[test]
+fn error_line_explains_failed_reload_command() {
+    let command = "exec:sh -c 'kill -HUP $(cat $DIR/pid); ! grep -q typo $DIR/app'";
+    verify_error(json!({"kubesup.dev/reconfigure": command}));
+}

@@ -204,7 +204,7 @@ mkdir "$NODE_WORK/bin"
 ln -st "$NODE_WORK/bin" "$KUBECTL" "$NODE_KUBESUP"
 export PATH=$NODE_WORK/bin:$PATH KUBECACHEDIR=$NODE_WORK/cache
 serve_images "$NODE_STOCK"/*.tar
-skopeo --insecure-policy copy --quiet --preserve-digests docker://unprivileged docker://nginxinc/nginx-unprivileged
+push_image "$NODE_STOCK/unprivileged.tar" nginxinc/nginx-unprivileged
 [ $# -gt 0 ] || set -- unbound squid mosquitto postgres official unprivileged single nats
 tests=()
 for name; do

@@ -30,8 +30,12 @@ const ERROR_WINDOW: Duration = Duration::from_secs(1);
 impl Lifecycle {
     /// Returns whether the program's output or its workers decide on the result of this hook.
     pub(super) fn is_observed(&self, hook: Hook) -> bool {
-        let has_error_line = self.policy.settings.reconfigure_error.is_some();
-        self.confirmation(hook).is_some() || (has_error_line && hook == Hook::Reconfigure)
+        self.confirmation(hook).is_some() || self.has_error_line(hook)
+    }
+
+    /// Returns whether `reconfigure-error` applies to this hook.
+    pub(super) fn has_error_line(&self, hook: Hook) -> bool {
+        hook == Hook::Reconfigure && self.policy.settings.reconfigure_error.is_some()
     }
 
     /// Returns the evidence that must follow the success of this hook.
@@ -60,7 +64,7 @@ impl Lifecycle {
     fn confirming(&self) -> Option<(&RunningReload, Duration)> {
         let reload = self.reconfigure.running.as_ref()?;
         match reload.step {
-            ReloadStep::Confirming { until } | ReloadStep::AwaitingError { until } => {
+            ReloadStep::Confirming { until } | ReloadStep::AwaitingError { until, .. } => {
                 Some((reload, until))
             }
             ReloadStep::Notifying => None,
@@ -136,7 +140,7 @@ impl Lifecycle {
             return self.reloaded(reload, now, commands);
         }
         if self.confirmation(reload.hook).is_none() {
-            return self.await_error(reload, now);
+            return self.await_error(reload, 0, now);
         }
         // A new worker serves requests for a second before it counts as evidence.
         if self.confirmation(reload.hook) == Some(&Confirmation::Workers) {
@@ -163,17 +167,18 @@ impl Lifecycle {
             return self.repeat_with_newer_files(reload, now, commands);
         }
         self.reconfigure.signaled_at = None;
-        if self.policy.settings.reconfigure_error.is_some() {
+        if self.has_error_line(reload.hook) {
             self.check_reload(now);
-            self.await_error(reload, now);
+            self.await_error(reload, 0, now);
         } else {
             self.reloaded(reload, now, commands);
         }
     }
 
-    fn await_error(&mut self, mut reload: RunningReload, now: Now) {
+    /// Continues a reload whose hook or method has ended with this status. The program's line explains a failure best.
+    pub(super) fn await_error(&mut self, mut reload: RunningReload, code: i32, now: Now) {
         let until = now.mono + ERROR_WINDOW;
-        reload.step = ReloadStep::AwaitingError { until };
+        reload.step = ReloadStep::AwaitingError { until, code };
         self.reconfigure.running = Some(reload);
     }
 
@@ -229,8 +234,17 @@ impl Lifecycle {
             return;
         };
         match (reload.step, self.confirmation(reload.hook)) {
-            (ReloadStep::AwaitingError { until }, _) if until <= now.mono => {
-                self.reloaded(reload, now, commands)
+            (
+                ReloadStep::AwaitingError {
+                    code: code @ (..0 | 1..),
+                    ..
+                },
+                _,
+            ) => {
+                self.reload_failed(reload, ReloadFailure::Status(code), now, commands);
+            }
+            (ReloadStep::AwaitingError { until, .. }, _) if until <= now.mono => {
+                self.reloaded(reload, now, commands);
             }
             (ReloadStep::Confirming { .. }, Some(expected)) if !self.is_superseded(&reload) => {
                 let failure = ReloadFailure::ConfirmationTimeout {

@@ -216,6 +216,9 @@ impl Lifecycle {
             code => {
                 let failure = match end.error_without_process(ended, now) {
                     Some(cause) => ReloadFailure::NoProcess(cause),
+                    None if self.has_error_line(reload.hook) && !self.is_urgent => {
+                        return self.await_error(reload, code, now);
+                    }
                     None => ReloadFailure::Status(code),
                 };
                 self.reload_failed(reload, failure, now, commands);

@@ -1,10 +1,12 @@
 # shellcheck shell=bash
 # Runs Debian's docker-registry on the loopback interface of a single test node. Source this file after lib.sh.
 
+registry_address=127.0.0.1:5000
+
 # Pushes the archives, and makes the kubelet and `kubesup init` use only this registry for unqualified names. Changes
 # PATH, so do not call it in a subshell.
 serve_images() { # ARCHIVE...
-  local directory=$NODE_WORK/registry address=127.0.0.1:5000 archive name tool
+  local directory=$NODE_WORK/registry address=$registry_address archive name tool
   mkdir -p "$directory/bin" "$NODE_WORK/conf/registries/_default"
   cat >"$directory/config.yaml" <<CONFIG
 version: 0.1
@@ -38,8 +40,13 @@ SCRIPT
   await "the registry responds" 60 "curl --fail http://$address/v2/"
   for archive; do
     name=$(tar -xOf "$archive" index.json | sed -n 's|.*"io.containerd.image.name":"[^/]*/\([^"]*\)".*|\1|p')
-    # Preserving the digests prevents compression.
-    skopeo --insecure-policy --tmpdir="$directory" copy --quiet --preserve-digests --dest-tls-verify=false \
-      "oci-archive:$archive" "docker://$address/$name"
+    push_image "$archive" "$name"
   done
+}
+
+# Pushes an archive to the registry of serve_images. The mapping of unqualified names does not apply to a push.
+push_image() { # ARCHIVE NAME
+  # Preserving the digests prevents compression.
+  skopeo --insecure-policy --tmpdir="$NODE_WORK/registry" copy --quiet --preserve-digests --dest-tls-verify=false \
+    "oci-archive:$1" "docker://$registry_address/$2"
 }

@@ -1,6 +1,6 @@
 //! Tests reloads that the program must confirm.
 
-use kubesup_settings::Confirmation;
+use kubesup_settings::{Confirmation, LinePattern};
 
 use super::*;
 use crate::control::ControlRequest;
@@ -266,4 +266,52 @@ fn exit_ends_wait_for_confirmation() {
     let mut life = confirming(ReconfigureKind::Signal);
     life.ended(Hook::Run, 1);
     assert_eq!(life.machine.awaited_confirmation(), None);
+}
+
+/// Returns a program with `reconfigure-error` whose reload hook has exited with this status.
+fn awaiting_error(code: i32) -> Harness {
+    let mut life = Harness::new(policy().with(|settings| {
+        settings.reconfigure_error = Some(LinePattern::parse("^error").expect("a pattern"));
+    }));
+    life.write(&[CONFIG_1]);
+    life.after(60 * S);
+    life.concluded.clear();
+    assert_eq!(life.write(&[CONFIG_2]), RELOAD);
+    life.ended(Hook::Reconfigure, code);
+    life
+}
+
+#[test]
+fn exit_status_decides_after_second_without_error_line() {
+    for (code, result) in [(0, DecisionState::Done), (1, DecisionState::Failed)] {
+        let mut life = awaiting_error(code);
+        assert_eq!(life.results(), []);
+        life.next();
+        assert_eq!((life.now, life.results()), (61 * S, vec![result]));
+        assert_eq!(life.machine.has_loaded(), code == 0);
+        assert_eq!(life.machine.awaited_refusal(), None);
+    }
+}
+
+#[test]
+fn error_line_fails_only_its_own_reload() {
+    let mut life = awaiting_error(0);
+    let since = life.machine.awaited_refusal().expect("a wait");
+    let refused = |since| Event::Refused {
+        since,
+        line: "error: typo".into(),
+    };
+    life.feed(refused(since.saturating_sub(S)));
+    assert_eq!(life.results(), []);
+    life.feed(refused(since));
+    assert_eq!(life.results(), [DecisionState::Failed]);
+    let failure = life
+        .machine
+        .status()
+        .reconfigure_failure
+        .expect("a failure");
+    assert!(
+        failure.starts_with("the program refused the reload: error: typo"),
+        "{failure}"
+    );
 }
