@@ -18,7 +18,7 @@ create() { # RECIPE IMAGE FILE [FLAG...]
   expect 0 "kubesup init app --image $2 --file $3 ${*:4}" "recipe $1|$1 recipe"
   file=app/files/$3
 }
-apply() { expect "$1" "kubectl apply -k app && kubesup rollout status $kind/app --wait" "${@:2}"; } # STATUS [PATTERN]
+apply() { expect "$1" "kubectl apply -k app && kubesup rollout status $kind/app --wait --show-output" "${@:2}"; } # STATUS [PATTERN]
 first_pod() { project_pods '{.metadata.name}' | sed -n 1p; }
 replace_pod() {
   k delete pod "$(first_pod)" >/dev/null
@@ -75,15 +75,15 @@ edit_startup_setting() { # SETTING WRONG_LINE ERROR RIGHT_LINE
 }
 
 edit_nginx() { # IMAGE PORT
-  local pids address
+  local pids port=$2
   echo "server { listen $2; location / { return 200 Hello; } location /download { alias /usr/sbin/nginx; limit_rate 2k; } }" >default.conf
   create nginx "$1" default.conf
   apply 0
-  pids=$(project_pids) address=$(service_address):$2
+  pids=$(project_pids)
   sed -i s/Hello/Bonjour/ "$file"
-  expect 0 "python3 $here/readme/downloads.py $address sh -c 'kubectl apply -k app && kubesup rollout status deployment/app --wait'" 'closed 0 of 30'
+  expect 0 "python3 $here/readme/downloads.py $(service_address):$port sh -c 'kubectl apply -k app && kubesup rollout status deployment/app --wait'" 'closed 0 of 30'
   [ "$(project_pids)" = "$pids" ] || fail "the edit has restarted nginx"
-  greets() { serves "$1:${address#*:}" "$2"; }
+  greets() { serves "$1:$port" "$2"; }
   replace_pod
   every_pod greets Bonjour || fail "a Pod lacks the edit"
   pass "$suite: an edit closes none of 30 downloads, and a new Pod serves it too"
