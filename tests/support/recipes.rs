@@ -96,7 +96,6 @@ pub enum Outcome {
     Rejected,
     Refused,
     Failed,
-    Ignored,
 }
 
 #[derive(Deserialize, Default)]

@@ -88,13 +88,9 @@ impl<'a> Attempt<'a> {
     pub fn finish(self) {
         let (observed, expected) = (self.observe(), self.edit.expect);
         let is_expected = match (expected, observed.verdict) {
-            (Outcome::Reload, Verdict::Stable) => {
-                !observed.has_restarted && (observed.was_applied || !self.workload.chart.reloads())
-            }
+            (Outcome::Reload, Verdict::Stable) => !observed.has_restarted && observed.was_applied,
             (Outcome::Restart, Verdict::Stable) => observed.has_restarted,
-            (Outcome::Rejected, Verdict::Rejected)
-            | (Outcome::Refused, Verdict::Failed)
-            | (Outcome::Ignored, Verdict::Stable) => {
+            (Outcome::Rejected, Verdict::Rejected) | (Outcome::Refused, Verdict::Failed) => {
                 !observed.has_restarted && !observed.was_applied
             }
             (Outcome::Failed, Verdict::Failed) => true,
@@ -115,7 +111,7 @@ impl<'a> Attempt<'a> {
             Outcome::Restart => self.wait_reported("/startup_change", message),
             Outcome::Rejected => self.wait_reported("/result/errors/0", message),
             Outcome::Refused => self.wait_reload_error(message),
-            Outcome::Failed | Outcome::Ignored => self.wait_printed(message),
+            Outcome::Failed => self.wait_printed(message),
         }
     }
 

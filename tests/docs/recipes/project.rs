@@ -1,6 +1,7 @@
 //! Runs the short `init` command of a recipe with a mock of its image.
 
 use std::process::Command;
+use std::sync::LazyLock;
 
 use serde_json::Value;
 
@@ -9,6 +10,7 @@ use crate::support::image_tool::with_image;
 use crate::support::kubesup::binary;
 use crate::support::package::TestDir;
 use crate::support::recipes::{self, Case};
+use crate::support::tools;
 
 /// The settings that a project and a chart must share. The stop signal of a project can come from the image.
 const SETTINGS: [&str; 7] = [
@@ -20,6 +22,12 @@ const SETTINGS: [&str; 7] = [
     "reconfigure-timeout",
     "restart-if-changed",
 ];
+
+/// Only the mock of the image tool, and kubectl.
+static PATH: LazyLock<String> = LazyLock::new(|| {
+    let kubectl = tools::install("kubectl");
+    format!("tools:{}", kubectl.parent().expect("a directory").display())
+});
 
 /// Asserts that the project passes `check --strict`, and has the settings that the other tests run with the program.
 pub fn verify(case: &Case) {
@@ -42,7 +50,7 @@ pub fn verify(case: &Case) {
         Chart::print(&case.name, case.main_file())
     };
     run(&dir, &init);
-    run(&dir, &["check", "--strict", "app"]);
+    run(&dir, &["check", "--strict", "-k", "app"]);
 
     let manifest = ["deployment", "statefulset", "daemonset"]
         .iter()
@@ -70,7 +78,7 @@ fn run(dir: &TestDir, arguments: &[&str]) {
     let output = Command::new(binary())
         .args(arguments)
         .env_clear()
-        .env("PATH", "tools")
+        .env("PATH", &*PATH)
         .current_dir(dir.path())
         .output()
         .expect("kubesup");
