@@ -10,16 +10,32 @@ chart-command: [docker-varnish-entrypoint, varnishd, -F, -a, "http=:{{port}},HTT
   -p, feature=+http2, -s, "malloc,100M", -f, "{{file}}"]
 health-check: http://pod-ip:{{port}}/healthz
 check: varnishd -C -f {{file}}
-# The command fails if Varnish refuses the file. -m 1 discards older versions, which would otherwise accumulate.
-reconfigure: exec:varnishreload -m 1 {{file}}
+reconfigure: exec:sh reload.sh {{file}} -t 60
 restart-if-changed: none
+scripts:
+  reload.sh: |
+    #!/bin/sh
+    # Switches Varnish to a file, and fails if Varnish refuses it. The flags are those of varnishadm.
+    #
+    #   reload.sh FILE FLAG...
+    #
+    # The varnishreload of Varnish 7.1 cannot wait longer than 5 seconds for the compiler.
+    set -eu
+    file=$1 name=reload_$(date +%s)_$$
+    shift
+    varnishadm "$@" vcl.load "$name" "$file"
+    varnishadm "$@" vcl.use "$name"
+    # Older versions would accumulate. The edit is in effect even if one of them remains.
+    for old in $(varnishadm "$@" vcl.list | awk '$1 == "available" && $NF ~ /^reload_/ { print $NF }'); do
+      varnishadm "$@" vcl.discard "$old" || true
+    done
 required-lines: |
   sub vcl_recv {
     if (req.url == "/healthz") { return (synth(200)); }
   }
 example: {image: varnish, file: default.vcl}
 tested-version: "7.1"
-reload-cost: None of 3,622 requests failed during 2 reloads, and idle connections stayed open.
+reload-cost: None of 5,167 requests failed during 5 reloads, and idle connections stayed open.
 notes: |
   Put the required subroutine before your own `vcl_recv`. Varnish then responds to the health check itself, so that an
   outage of the backend does not take the cache out of service.

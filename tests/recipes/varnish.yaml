@@ -8,7 +8,7 @@ replace:
   http=:80: http=127.0.0.1:$PORT
   proxy=:8443: proxy=127.0.0.1:$PORT_2
   ":80/": :$PORT/
-  varnishreload: varnishreload -n $DATA
+  -t 60: -t 60 -n $DATA
 backend: nginx
 files:
   default.vcl: |
