@@ -1,4 +1,9 @@
 //! Lists the files of `config/recipes` for `built_in.rs`, so that a new recipe needs no code.
+#![expect(
+    clippy::disallowed_macros,
+    clippy::disallowed_methods,
+    reason = "Cargo talks to a build script through stdout and the environment"
+)]
 
 use std::error::Error;
 use std::fmt::Write as _;

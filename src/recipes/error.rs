@@ -2,7 +2,7 @@
 
 /// A mistake in a recipe, with its location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("invalid recipe {file}{}: {cause}", line.map(|line| format!(":{line}")).unwrap_or_default())]
+#[error("invalid recipe {file}{}: {cause}", line.map_or_default(|line| format!(":{line}")))]
 pub struct RecipeError {
     /// The path of the file, or the name of a built-in recipe.
     pub file: String,

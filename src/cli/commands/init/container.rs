@@ -150,7 +150,7 @@ pub(super) fn ports(
     } else {
         &arguments.ports
     };
-    let declared = image.map(Config::ports).unwrap_or_default();
+    let declared = image.map_or_default(Config::ports);
     if given.is_empty() && !declared.is_empty() {
         if let [only] = declared[..]
             && let Ok(port) = only.parse()

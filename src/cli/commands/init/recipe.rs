@@ -36,7 +36,8 @@ pub(super) fn place_files(
             || is_named(file, &arguments.command)
             || recipe.scripts.contains_key(&file.path);
         let place = recipe.files.place(&file.path)?;
-        (!is_placed && !(is_script && place.is_fallback)).then_some(place)
+        let stays = is_placed || (is_script && place.is_fallback);
+        (!stays).then_some(place)
     };
     let places: Vec<_> = files.iter().map(place).collect();
     // A lone file with an unknown name is probably the main file, which the program would not find under that name.

@@ -106,7 +106,7 @@ fn volumes(
         return Ok(named.iter().cloned().collect());
     }
     let mut volumes = BTreeSet::new();
-    for path in image.map(Config::volumes).unwrap_or_default() {
+    for path in image.map_or_default(Config::volumes) {
         let volume = path.parse().map_err(|reason| StorageError::InvalidVolume {
             path: path.to_owned(),
             reason,
