@@ -59,6 +59,8 @@ pub struct Recipe {
     pub reconfigure: String,
     /// The `reconfigure-confirm` setting, or [`EXIT_STATUS`](crate::EXIT_STATUS).
     pub reconfigure_confirm: Option<String>,
+    /// Other programs that reload this one, and that fail if it refuses the edit.
+    pub confirming_commands: Vec<String>,
     /// The `reconfigure-error` setting.
     pub reconfigure_error: Option<String>,
     /// The `restart-if-changed` setting.
@@ -138,6 +140,15 @@ impl Recipe {
     pub fn has_reload(&self, method: &Reconfigure) -> bool {
         self.reload()
             .is_some_and(|own| reload::is_same(&own, method))
+    }
+
+    /// Returns whether a method runs one of the `confirming-commands`, so that its exit status is a confirmation.
+    pub fn trusts_exit_status(&self, method: &Reconfigure) -> bool {
+        let Reconfigure::Exec(command) = method else {
+            return false;
+        };
+        let mut names = self.confirming_commands.iter();
+        names.any(|name| reload::tool(command) == Some(name))
     }
 
     /// Returns whether `confirmation` matches text anywhere in the output, although the recipe has better evidence

@@ -32,7 +32,7 @@ pub(crate) fn is_same(first: &Reconfigure, second: &Reconfigure) -> bool {
 }
 
 /// Returns the name of the program or script that a command runs.
-fn tool(command: &[String]) -> Option<&str> {
+pub(crate) fn tool(command: &[String]) -> Option<&str> {
     let words = command.iter().filter(|word| !word.starts_with('-'));
     words
         .map(|word| word.rsplit('/').next().unwrap_or(word))

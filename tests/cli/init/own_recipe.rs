@@ -56,6 +56,18 @@ fn three_keys_suffice() {
 }
 
 #[test]
+fn only_listed_command_needs_no_confirmation() {
+    let dir = with_recipe(&format!("{MINIMAL}confirming-commands: [ctl]\n"));
+    let other = format!("{ARGUMENTS} --reconfigure 'exec:kill -HUP 1'");
+    assert_rejected(&dir, &other, &["needs --reconfigure-confirm"]);
+    let project = Project::new(
+        &dir,
+        &format!("{ARGUMENTS} --reconfigure 'exec:/bin/ctl load'"),
+    );
+    assert_eq!(project.setting("reconfigure"), Some("exec:/bin/ctl load"));
+}
+
+#[test]
 fn invalid_value_is_reported_with_line_and_key() {
     for (line, text) in [
         ("chek: a", "r.yaml:4: unknown key `chek`"),

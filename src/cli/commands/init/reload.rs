@@ -55,6 +55,11 @@ impl Reload {
             let confirmation = confirmation.or(is_command.then_some(EXIT_STATUS));
             fill(&mut reload.confirmation, confirmation);
             fill(&mut reload.error, recipe.reconfigure_error.as_deref());
+        } else if reload
+            .method()
+            .is_some_and(|it| recipe.trusts_exit_status(&it))
+        {
+            fill(&mut reload.confirmation, Some(EXIT_STATUS));
         }
         if reload.reloads() {
             let rules = recipe.restart_if_changed.as_deref();
