@@ -92,7 +92,7 @@ test-exhaustive: ## Run the model checks, the large random runs and the load tes
 test-system: ## Run the tests that need root, a browser or Debian's programs
 	@$(require) utilities root debian go npm
 	@$(install) $(control_plane) helm traefik
-	@{ tests/tools/programs.sh && tests/tools/browser.sh && tests/tools/monitoring/operator.sh; } >/dev/null
+	@{ tests/tools/recipe-programs.sh && tests/tools/browser.sh && tests/tools/monitoring/operator.sh; } >/dev/null
 	@tests/run.py $@
 
 test-node-short: node-programs ## Run the README, the guides, the tests of Secrets, two image layouts and Habitat packages on a real node

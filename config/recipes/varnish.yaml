@@ -11,6 +11,7 @@ chart-command: [docker-varnish-entrypoint, varnishd, -F, -a, "http=:{{port}},HTT
 health-check: http://pod-ip:{{port}}/healthz
 check: varnishd -C -f {{file}}
 reconfigure: exec:sh reload.sh {{file}} -t 60
+confirming-commands: [varnishreload]
 restart-if-changed: none
 scripts:
   reload.sh: |

@@ -20,7 +20,7 @@ spec:
         kubesup.dev/files: secret/haproxy-tls
         # On SIGUSR2, the HAProxy master starts a new worker and passes the listening sockets to it.
         kubesup.dev/reconfigure: signal:USR2
-        kubesup.dev/reconfigure-confirm: output:Loading success
+        kubesup.dev/reconfigure-confirm: 'line:^\[NOTICE\] +\(\d+\) : Loading success\.$'
         # Endpoint changes wait for this long if HAProxy refuses an edit. Raise the value if a reload takes longer.
         kubesup.dev/reconfigure-timeout: 5s
         # Send a request through the proxy, so that the check fails if an edit breaks the routing.

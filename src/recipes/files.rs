@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 
-use crate::glob;
+use kubesup_settings::glob;
 
 /// The pattern that matches every file.
 const ANY: &str = "*";

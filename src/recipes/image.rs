@@ -1,6 +1,6 @@
 //! Compares an image reference with the `images` of a recipe.
 
-use crate::glob;
+use kubesup_settings::glob;
 
 /// The names of Docker Hub.
 const DEFAULT_REGISTRIES: [&str; 3] = ["docker.io/", "index.docker.io/", "registry-1.docker.io/"];

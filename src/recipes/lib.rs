@@ -6,7 +6,6 @@
 mod built_in;
 mod error;
 mod files;
-mod glob;
 mod image;
 #[cfg(test)]
 mod page;

@@ -10,6 +10,7 @@ pub mod command;
 pub mod duration;
 mod env;
 mod file_modes;
+pub mod glob;
 mod hook;
 pub mod ignored_files;
 pub mod keys;

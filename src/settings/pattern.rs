@@ -4,7 +4,7 @@ use regex::bytes::{Regex, RegexBuilder};
 
 /// The maximum size of a compiled expression, in bytes.
 ///
-/// Rationale: the longest lists of settings need less than a tenth of it.
+/// Rationale: the patterns of the recipes need much less.
 /// At the limit: the setting is invalid.
 const MAX_COMPILED_BYTES: usize = 2 << 20;
 

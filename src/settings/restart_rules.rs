@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 pub use select::{StartupChange, StartupLines};
 
-use crate::LinePattern;
+use crate::{LinePattern, glob, path};
 
 /// The rules of `restart-if-changed`. The default has none.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -36,8 +36,8 @@ enum Rule {
 /// A list such as `a, b*, !bc`. A list that only excludes, or is empty, includes every other name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Globs {
-    included: Option<LinePattern>,
-    excluded: Option<LinePattern>,
+    included: Vec<String>,
+    excluded: Vec<String>,
 }
 
 /// An invalid line of the setting.
@@ -109,18 +109,16 @@ impl Section {
 }
 
 impl Globs {
-    /// Parses globs that match the last components of a path.
     fn files(list: &str) -> Result<Globs, String> {
-        Globs::parse(list, "(?:^|/)", |glob| {
-            let path = crate::path::check(&glob.replace('*', "a"));
-            path.map_err(|_| {
+        Globs::parse(list, |glob| {
+            path::check(&glob.replace('*', "a")).map_err(|_| {
                 format!("invalid file {glob:?}: expected a name such as app.conf or *.conf")
             })
         })
     }
 
     fn settings(list: &str) -> Result<Globs, String> {
-        Globs::parse(list, "(?i)^", |glob| {
+        Globs::parse(&list.to_ascii_lowercase(), |glob| {
             if glob.is_empty() || !glob.bytes().all(|it| it == b'*' || is_name_byte(it)) {
                 return Err(format!(
                     "invalid name {glob:?}: expected letters, digits, _, ., - and *; separate names with commas, or \
@@ -131,38 +129,37 @@ impl Globs {
         })
     }
 
-    fn parse(
-        list: &str,
-        start: &str,
-        check: impl Fn(&str) -> Result<(), String>,
-    ) -> Result<Globs, String> {
-        let (mut included, mut excluded) = (Vec::new(), Vec::new());
+    fn parse(list: &str, check: impl Fn(&str) -> Result<(), String>) -> Result<Globs, String> {
+        let mut globs = Globs::default();
         for item in list.trim_end_matches(',').split(',').map(str::trim) {
-            let (globs, glob) = match item.strip_prefix('!') {
-                Some(glob) => (&mut excluded, glob),
-                None => (&mut included, item),
+            let (list, glob) = match item.strip_prefix('!') {
+                Some(glob) => (&mut globs.excluded, glob),
+                None => (&mut globs.included, item),
             };
             check(glob)?;
-            globs.push(match glob {
-                "*" => "[^/]+".to_owned(),
-                _ => regex::escape(glob).replace(r"\*", "[^/]*"),
-            });
+            list.push(glob.to_owned());
         }
-        let compile = |globs: Vec<String>| {
-            let expression = format!("{start}(?:{})$", globs.join("|"));
-            (!globs.is_empty())
-                .then(|| LinePattern::parse(&expression))
-                .transpose()
-        };
-        Ok(Globs {
-            included: compile(included)?,
-            excluded: compile(excluded)?,
+        Ok(globs)
+    }
+
+    /// Compares each glob with as many of the path's last components as the glob has.
+    fn has_file(&self, path: &str) -> bool {
+        self.has(|pattern| {
+            let mut components = path.rsplit('/');
+            pattern
+                .rsplit('/')
+                .all(|part| components.next().is_some_and(|it| glob::matches(part, it)))
         })
     }
 
-    fn contains(&self, name: &[u8]) -> bool {
-        self.included.as_ref().is_none_or(|it| it.is_match(name))
-            && !self.excluded.as_ref().is_some_and(|it| it.is_match(name))
+    fn has_setting(&self, name: &[u8]) -> bool {
+        let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+        self.has(|pattern| glob::matches(pattern, &name))
+    }
+
+    fn has(&self, matches: impl Fn(&str) -> bool) -> bool {
+        let any = |globs: &[String]| globs.iter().any(|it| matches(it));
+        (self.included.is_empty() || any(&self.included)) && !any(&self.excluded)
     }
 }
 

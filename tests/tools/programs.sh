@@ -11,7 +11,7 @@ programs=("$@")
 [ ${#programs[@]} -gt 0 ] || programs=(
   redis-server redis-cli redis-check-rdb nginx haproxy prometheus promtool ip tini named dig postgres initdb psql
   apache2 pgbouncer php-fpm nats-server prometheus-blackbox-exporter
-  unbound unbound-checkconf unbound-control drill varnishd varnishadm varnishreload squid ss openssl
+  unbound unbound-checkconf unbound-control drill varnishd varnishadm varnishreload squid ss openssl wget
 )
 # The PATH of a regular user may lack the sbin directories.
 PATH=$PATH:/usr/sbin:/sbin
@@ -23,6 +23,7 @@ packages_of() { # PROGRAM
     nginx | haproxy | prometheus | prometheus-blackbox-exporter | pgbouncer | nats-server | tini | dumb-init) echo "$1" ;;
     promtool) echo "prometheus $(apt-cache pkgnames promtool)" ;; # Newer releases have a separate package.
     openssl | skopeo | docker-registry | podman | conmon) echo "$1" ;;
+    wget) echo wget ;;
     drill) echo ldnsutils ;;
     squid) echo squid squid-common squid-langpack ;;
     unbound | unbound-checkconf | unbound-control) echo unbound ;;

@@ -234,13 +234,7 @@ impl Lifecycle {
             return;
         };
         match (reload.step, self.confirmation(reload.hook)) {
-            (
-                ReloadStep::AwaitingError {
-                    code: code @ (..0 | 1..),
-                    ..
-                },
-                _,
-            ) => {
+            (ReloadStep::AwaitingError { code, .. }, _) if code != 0 => {
                 self.reload_failed(reload, ReloadFailure::Status(code), now, commands);
             }
             (ReloadStep::AwaitingError { until, .. }, _) if until <= now.mono => {

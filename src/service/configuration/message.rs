@@ -46,6 +46,10 @@ impl Facts<'_> {
 
 /// An event that the configuration lifecycle handles.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "an input is handled once and never stored, so a box would only add an allocation"
+)]
 pub(crate) enum Input {
     /// The facts or the time may have changed. Only this input starts new work.
     Tick,

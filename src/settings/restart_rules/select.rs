@@ -117,7 +117,7 @@ impl RestartRules {
                 text: found.text.into(),
             };
             let sections = self.sections.iter();
-            for section in sections.filter(|it| it.files.contains(path.as_bytes())) {
+            for section in sections.filter(|it| it.files.has_file(path)) {
                 let text = section.without_ignored(normalize(content));
                 pieces.extend(section.find(&text).iter().map(piece));
                 if forbids_reload.is_none() {
@@ -157,7 +157,7 @@ impl Section {
                 Rule::Settings(names) => {
                     let mut start = 0;
                     for line in text.split(|&it| it == b'\n') {
-                        let setting = settings(line).find(|it| names.contains(it.name));
+                        let setting = settings(line).find(|it| names.has_setting(it.name));
                         found.extend(setting.map(|it| Found {
                             start: start + it.start,
                             ..it
@@ -166,7 +166,7 @@ impl Section {
                     }
                 }
                 Rule::Text(pattern) => {
-                    found.extend(pattern.regex().captures_iter(text).map(|it| matched(&it)))
+                    found.extend(pattern.regex().captures_iter(text).map(|it| matched(&it)));
                 }
                 Rule::Always(_) => {}
             }

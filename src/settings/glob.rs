@@ -1,7 +1,7 @@
 //! Matches names against patterns in which `*` stands for any text.
 
 /// Returns whether the whole name matches.
-pub(crate) fn matches(pattern: &str, name: &str) -> bool {
+pub fn matches(pattern: &str, name: &str) -> bool {
     let mut literals = pattern.split('*');
     let (Some(first), Some(last)) = (literals.next(), literals.next_back()) else {
         return pattern == name;
