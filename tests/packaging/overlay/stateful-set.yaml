@@ -20,6 +20,13 @@ spec:
         # If nginx refuses a reload, it only logs the error. A new worker confirms the reload.
         kubesup.dev/reconfigure: signal:HUP
         kubesup.dev/reconfigure-confirm: workers
+        # From: kubesup recipes nginx
+        kubesup.dev/restart-if-changed: |
+          ignore: [ \t]#[^"'\n]*$
+          ignore: \b(return|add_header)[ \t]("([^"\\\n]|\\.)*"|'([^'\\\n]|\\.)*'|[^;"'\n])*;
+          text: \b(?<name>daemon|master_process|quic_bpf)["']?\s+["']?(?i:on|off)\b
+          text: \b(?<name>lock_file|ssl_engine|perl_modules|perl_require)["']?\s[^;{}]*;
+          text: \b(?<name>ipv6only|rcvbuf|sndbuf|fastopen|so_keepalive|setfib)=[^\s;]*
         # A rollout uses the health check to verify each edit.
         kubesup.dev/health-check: http://:8080/
     spec:
