@@ -281,7 +281,9 @@ impl Renderer {
             blank_ports,
             blank_values: rendered.absent_cfg,
         };
-        config.startup_lines = restarts::startup_lines(&config, state, settings);
+        let (lines, mistake) = restarts::startup_lines(&config, state, settings);
+        config.startup_lines = lines;
+        config.warnings.extend(mistake);
         Ok(config)
     }
 

@@ -6,15 +6,16 @@ use kubesup_state::{BoundLeader, ClusterState, Sensitivity};
 use crate::package::Package;
 use crate::renderer::RenderedConfig;
 use crate::template::BindUse;
+use crate::warning::RenderWarning;
 
-/// Returns the parts of the files in `config/` and `files/` that `restart-if-changed` selects.
+/// Returns the parts of the files in `config/` and `files/` that `restart-if-changed` selects, and any mistake in its rules.
 pub(crate) fn startup_lines(
     config: &RenderedConfig,
     state: &ClusterState,
     settings: &Settings,
-) -> StartupLines {
+) -> (StartupLines, Option<RenderWarning>) {
     let Some(rules) = &settings.restart_if_changed else {
-        return StartupLines::default();
+        return (StartupLines::default(), None);
     };
     let has_secrets = config.has_secret_content(state);
     let rendered = (config.files.iter()).filter_map(|(path, text)| {
@@ -27,7 +28,16 @@ pub(crate) fn startup_lines(
             file.sensitivity != Sensitivity::Public,
         )
     });
-    rules.select_with_secrets(rendered.chain(service_files))
+    let files = rendered.chain(service_files);
+    let paths: Vec<_> = files.clone().map(|(path, ..)| path).collect();
+    let warning =
+        rules
+            .misspelled_file(&paths)
+            .map(|(name, file)| RenderWarning::MisspelledRuleFile {
+                name: name.to_owned(),
+                file: file.to_owned(),
+            });
+    (rules.select_with_secrets(files), warning)
 }
 
 /// Returns whether a change to a file in `config/` restarts the program.

@@ -49,6 +49,16 @@ pub enum RenderWarning {
     /// The container's `env` overrides variables of the `env` setting. The message lists them.
     #[error("{0}")]
     ShadowedVariables(String),
+    /// A `files:` line of `restart-if-changed` almost names a file.
+    #[error(
+        "restart-if-changed names {name}, which is not among the files, so those rules restart nothing; did you mean {file}?"
+    )]
+    MisspelledRuleFile {
+        /// The name in the rule.
+        name: String,
+        /// The file with a similar name.
+        file: String,
+    },
     /// The package has a `run` hook, which takes precedence over the command.
     #[error("the command after -- is ignored because the package has a run hook")]
     IgnoredCommand,
@@ -65,6 +75,7 @@ impl Located for RenderWarning {
             RenderWarning::PortByOrder { .. }
             | RenderWarning::ShadowedVariables(_)
             | RenderWarning::RestartingBind { .. }
+            | RenderWarning::MisspelledRuleFile { .. }
             | RenderWarning::IgnoredCommand => None,
         }
     }

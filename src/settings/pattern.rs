@@ -2,6 +2,8 @@
 
 use regex::bytes::{Regex, RegexBuilder};
 
+use crate::printable;
+
 /// The maximum size of a compiled expression, in bytes.
 ///
 /// Rationale: the patterns of the recipes need much less.
@@ -17,6 +19,13 @@ impl LinePattern {
     ///
     /// An expression that matches an empty line is an error, because it would match almost every text.
     pub fn parse(text: &str) -> Result<LinePattern, String> {
+        // `Debug` would double each backslash.
+        let invalid = |cause: &str| {
+            format!(
+                "invalid regular expression \"{}\": {cause}",
+                printable::line(text)
+            )
+        };
         let regex = RegexBuilder::new(text)
             .unicode(false)
             .multi_line(true)
@@ -26,13 +35,10 @@ impl LinePattern {
                 // A syntax error draws the expression, and has its cause on the last line.
                 let message = error.to_string();
                 let cause = message.lines().last().unwrap_or_default();
-                let cause = cause.trim_start_matches("error: ");
-                format!("invalid regular expression {text:?}: {cause}")
+                invalid(cause.trim_start_matches("error: "))
             })?;
         if regex.is_match(b"") {
-            return Err(format!(
-                "invalid regular expression {text:?}: it matches an empty line"
-            ));
+            return Err(invalid("it matches an empty line"));
         }
         Ok(LinePattern(regex))
     }
@@ -74,7 +80,7 @@ mod tests {
     #[test]
     fn error_names_expression_and_cause_on_one_line() {
         for (text, cause) in [
-            ("(a", "unclosed group"),
+            (r"(\d", "unclosed group"),
             ("a(?=b)", "look-around"),
             ("error|", "it matches an empty line"),
             ("(a{999}){999}", "size limit"),

@@ -114,6 +114,11 @@ fn read(from: &mut Reader<'_>) -> Settings {
     settings
 }
 
+/// Also accepts the prefix of `reconfigure-confirm`, which would otherwise make the pattern match nothing.
+fn error_pattern(text: &str) -> Result<LinePattern, String> {
+    LinePattern::parse(text.strip_prefix("line:").map_or(text, str::trim))
+}
+
 fn restart_rules(text: &str) -> Result<RestartRules, String> {
     RestartRules::parse(text).map_err(|error| error.to_string())
 }

@@ -78,6 +78,22 @@ impl RestartRules {
     }
 }
 
+impl RestartRules {
+    /// Returns a name of a `files:` line that matches none of these paths, and the file that it probably means.
+    ///
+    /// A line can name an optional file, so only a name that is almost that of a file counts as a mistake.
+    pub fn misspelled_file<'a>(&'a self, paths: &[&'a str]) -> Option<(&'a str, &'a str)> {
+        let lists = self.sections.iter().map(|it| &it.files);
+        let unmatched = lists.filter(|list| !paths.iter().any(|path| list.has_file(path)));
+        unmatched.flat_map(|list| &list.included).find_map(|name| {
+            let mut files = paths.iter().filter_map(|path| path.rsplit('/').next());
+            let file =
+                files.find(|file| (1..=2).contains(&strsim::damerau_levenshtein(name, file)))?;
+            Some((name.as_str(), file))
+        })
+    }
+}
+
 impl Section {
     fn add(&mut self, rule: &str) -> Result<(), String> {
         let (kind, value) = rule.split_once(':').unwrap_or_default();

@@ -178,7 +178,7 @@ macro_rules! table {
                 "Pattern of the line with which the program reports that it refused a reload"
                 + "A matching line fails the reload, also within 1 second after the reload has succeeded. Implies \
                  output: pipe."
-                { reconfigure_error: Option<LinePattern> = parsed(LinePattern::parse) };
+                { reconfigure_error: Option<LinePattern> = parsed(error_pattern) };
             RestartIfChanged ["restart-if-changed" "RULES" Pod Unset("settings:port,user")]
                 "Settings that the program reads only at startup, so that an edit of them restarts it: \
                  settings:NAME,…, or none"

@@ -82,7 +82,9 @@ trap load HUP; echo $$ >$DIR/pid; load
 while sleep 0.02; do :; done"#;
 
 fn verify_error(mut annotations: Value) {
-    annotations["kubesup.dev/reconfigure-error"] = json!("^error: ");
+    if annotations["kubesup.dev/reconfigure-error"].is_null() {
+        annotations["kubesup.dev/reconfigure-error"] = json!("^error: ");
+    }
     annotations["kubesup.dev/stability-window"] = json!("1s");
     let pod = FilesPod::new("first", annotations);
     let command = ["sh", "-c", ANNOUNCING_PROGRAM];
@@ -131,4 +133,13 @@ fn error_line_fails_reload_without_its_confirmation() {
 fn error_line_explains_failed_reload_command() {
     let command = "exec:sh -c 'kill -HUP $(cat $DIR/pid); ! grep -q typo $DIR/app'";
     verify_error(json!({"kubesup.dev/reconfigure": command}));
+}
+
+#[test]
+fn error_pattern_can_have_prefix_of_confirmation() {
+    verify_error(json!({
+        "kubesup.dev/reconfigure": "signal:HUP",
+        "kubesup.dev/reconfigure-confirm": "line:^reloading$",
+        "kubesup.dev/reconfigure-error": "line:^error: ",
+    }));
 }

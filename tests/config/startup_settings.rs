@@ -77,3 +77,13 @@ fn every_edit_restarts_while_always_rule_matches() {
         assert_eq!(kubesup.main_pid() != pid, restarts, "{content}");
     }
 }
+
+#[test]
+fn misspelled_file_in_rules_is_reported() {
+    let (_pod, kubesup) = start("port 4711\ntext a\n", "files: ap\nsettings: port");
+    assert!(
+        kubesup.log().contains("did you mean app?"),
+        "{}",
+        kubesup.log()
+    );
+}

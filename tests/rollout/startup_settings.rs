@@ -28,6 +28,13 @@ fn wait_names_setting_that_restarts_programs() {
         group.expect_log(pod, "a reload cannot apply a setting");
     }
 
+    group.edit("refused");
+    assert_outcome(&group.wait("3m"), 1, "the check hook exited");
+    group.edit("port-4711");
+    let outcome = group.wait("3m");
+    assert_outcome(&outcome, 0, "successfully rolled out");
+    assert!(!outcome.stdout.contains(CAUSE), "{}", outcome.stdout);
+
     group.write_config("greeting = 'port-4711'\nunused = 1");
     let outcome = group.wait("3m");
     assert_outcome(&outcome, 0, "successfully rolled out");

@@ -217,7 +217,7 @@ impl Fixture {
                 warnings: rendered.warnings,
                 generation: 1,
                 paths,
-                startup_lines: Default::default(),
+                startup_lines: kubesup_settings::StartupLines::default(),
             })),
             binds: binds::statuses(&state, &package.metadata),
             status: self.status,

@@ -18,6 +18,9 @@ const LARGE_SAMPLES: &str = include_str!("../../../tests/samples/fe092827/varian
 /// Each line has a state with the results of starts, and the handover of a container that has fallen back.
 const START_SAMPLES: &str = include_str!("../../../tests/samples/0.2.0/variants.jsonl");
 
+/// A state and a report with the setting that caused a restart, and a failure because of old workers.
+const RESTART_SAMPLE: &str = include_str!("../../../tests/samples/0.2.0/restart.json");
+
 /// Returns the variant for a line of the samples.
 fn pick<T: Clone>(line: usize, variants: &[T]) -> T {
     variants[line % variants.len()].clone()
@@ -284,4 +287,36 @@ fn variants_of_starts_in_samples_keep_their_meaning() {
         let handover: Handover = serde_json::from_value(sample["handover"].clone()).unwrap();
         assert_eq!(handover, expected);
     }
+}
+
+#[test]
+fn startup_change_and_old_workers_in_samples_keep_their_meaning() {
+    let failure = Failure {
+        pod: "web-0".into(),
+        reason: "a reason".into(),
+        cause: Cause::Exit,
+        old_workers: 3,
+    };
+    let startup_change = Some("port in app.conf".to_owned());
+    let group = Group {
+        startup_change: startup_change.clone(),
+        ..state(0, Stage::Failed(failure)).group.unwrap()
+    };
+    let expected = (
+        RolloutState::new(Some(group)),
+        Report {
+            startup_change,
+            ..report(0)
+        },
+    );
+    std::fs::write(
+        "/tmp/sample.json",
+        json!({"state": expected.0.to_json(), "report": expected.1}).to_string() + "\n",
+    )
+    .unwrap(); // TMP
+
+    let sample: Value = serde_json::from_str(RESTART_SAMPLE).unwrap();
+    let state = RolloutState::parse(sample["state"].as_str()).unwrap();
+    let report: Report = serde_json::from_value(sample["report"].clone()).unwrap();
+    assert_eq!((state, report), expected);
 }

@@ -149,3 +149,19 @@ fn invalid_rule_is_reported_with_its_line() {
     }
     assert_eq!(RestartRules::parse("none\n"), Ok(RestartRules::default()));
 }
+
+#[test]
+fn only_near_miss_counts_as_misspelled_file() {
+    for (list, expected) in [
+        ("stunel.conf", Some(("stunel.conf", "stunnel.conf"))),
+        ("stunel.conf, *.conf", None),
+        ("stunnel.yml", None),
+        ("optional.conf", None),
+    ] {
+        let rules = RestartRules::parse(&format!("files: {list}\nsettings: a")).expect("rules");
+        assert_eq!(
+            rules.misspelled_file(&["stunnel.sh", "etc/stunnel.conf"]),
+            expected
+        );
+    }
+}

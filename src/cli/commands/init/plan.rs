@@ -125,7 +125,7 @@ impl Plan {
             && values.any(|value| Placeholders::needs_port(value));
         is_missing.then(|| {
             format!(
-                "cannot tell the program's port, which the recipe {} needs; pass --port",
+                "cannot determine the program's port, which the recipe {} needs; pass --port",
                 self.recipe.name
             )
         })
@@ -159,7 +159,7 @@ impl Plan {
             let example = self.recipe.files.main().map(|(_, main)| main);
             let example = example.map(|main| format!(", such as {main} for its main file"));
             problems.push(format!(
-                "cannot tell where {path} belongs; pass {flag} {path}=PATH with the path at which the program reads \
+                "cannot determine where {path} belongs; pass {flag} {path}=PATH with the path at which the program reads \
                  it{}, or name the file in the command after --",
                 example.unwrap_or_default()
             ));
@@ -188,7 +188,7 @@ impl Plan {
             ));
         } else if for_image(&arguments.image).is_none() {
             lines.push(format!(
-                "no recipe has the image {}; if it contains one of these programs, pass --recipe NAME: {}",
+                "no recipe has the image {}; pass --recipe FILE with your own recipe, or --recipe NAME if it contains one of these programs: {}",
                 arguments.image,
                 names()
             ));

@@ -30,7 +30,7 @@ pub(super) enum StorageError {
     )]
     NoClaims { paths: Vec<String>, kind: Kind },
     #[error(
-        "cannot tell which directory holds the program's data, because {0}; pass --volume PATH, or --storage none if \
+        "cannot determine which directory holds the program's data, because {0}; pass --volume PATH, or --storage none if \
          the data is disposable"
     )]
     UnknownVolumes(&'static str),

@@ -162,11 +162,12 @@ impl Report {
 
     /// Returns the setting because of which the latest revision restarts the programs.
     fn startup_change(&self) -> Option<&str> {
-        let group = self.summary.group.as_ref()?;
-        group
-            .startup_change
-            .as_deref()
-            .filter(|_| group.target == self.latest.id())
+        let (group, latest) = (self.summary.group.as_ref()?, self.latest.id());
+        let mut rows = self.summary.members.iter().filter_map(|it| it.row);
+        // After the revert of a failed edit, the members still report why the stable revision once restarted them.
+        let is_changing = group.stable != latest || rows.any(|row| row.revision != latest);
+        let setting = group.startup_change.as_deref();
+        setting.filter(|_| group.target == latest && is_changing)
     }
 
     /// Returns why the latest revision restarts the programs instead of reloading them.
