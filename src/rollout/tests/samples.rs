@@ -309,11 +309,6 @@ fn startup_change_and_old_workers_in_samples_keep_their_meaning() {
             ..report(0)
         },
     );
-    std::fs::write(
-        "/tmp/sample.json",
-        json!({"state": expected.0.to_json(), "report": expected.1}).to_string() + "\n",
-    )
-    .unwrap(); // TMP
 
     let sample: Value = serde_json::from_str(RESTART_SAMPLE).unwrap();
     let state = RolloutState::parse(sample["state"].as_str()).unwrap();
