@@ -118,7 +118,7 @@ fn unknown_image_gets_one_list_of_flags_and_recipes() {
     ];
     let output = assert_rejected(&dir, "--image bitnami/nginx --file default.conf", &texts);
     assert!(
-        output.contains("--recipe NAME: caddy, coredns, "),
+        output.contains("--recipe NAME if it contains one of these programs: caddy, coredns, "),
         "{output}"
     );
     assert_rejected(
