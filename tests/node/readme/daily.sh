@@ -59,6 +59,7 @@ serves_tls() { [ "$(curl -fsS --max-time 5 --noproxy web --cacert tls.crt --reso
 remove_kubesup_from_project() { # SECTION [MOUNT VOLUME], to keep in addition
   local fields
   fields=$(block "$1" yaml 2 | sed "s/^volumes:/      ${2:-}\n&\n  ${3:-}/" | sed 's/^/      /')
+  sed -i '/kubesup.dev\/restart-if-changed:/,/^$/d' web/deployment.yaml
   sed -i '/kubesup.dev\//d; /name: supervisor/d; /serviceAccountName:/d; /^ *command:/d; s/ args:$/ command:/
     /initContainers:/,/ containers:/{/ containers:/!d}
     / env:/,/secretKeyRef/d
