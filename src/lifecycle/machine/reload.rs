@@ -113,7 +113,7 @@ impl Lifecycle {
             _ => None,
         });
         // A reload command can return before the program has read the files, as a signal does.
-        let reload = self.reconfigure.succeeded_at.map(|at| at + SIGNAL_BURST);
+        let reload = self.reconfigure.unconfirmed_at.map(|at| at + SIGNAL_BURST);
         jobs.chain(reload).max()
     }
 
@@ -235,7 +235,8 @@ impl Lifecycle {
         let signaled = self.is_signal(reload.hook) && self.confirmation(reload.hook).is_none();
         commands.push(Command::Notify(Notice::Reconfigured { signaled }));
         self.reconfigure.succeeded(reload.hook);
-        self.reconfigure.succeeded_at = Some(now.mono);
+        let is_confirmed = self.confirmation(reload.hook).is_some() && !self.watches_files();
+        self.reconfigure.unconfirmed_at = (!is_confirmed).then_some(now.mono);
         if reload.hook == Hook::Reconfigure {
             self.reconfigure.incomplete = None;
         }

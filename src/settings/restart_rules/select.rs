@@ -1,6 +1,7 @@
 //! Selects the text that the rules of `restart-if-changed` describe, and compares two selections.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -155,9 +156,15 @@ impl Section {
         for rule in &self.rules {
             match rule {
                 Rule::Settings(names) => {
+                    // A long file repeats a few names, and a list can have many globs.
+                    let mut known = BTreeMap::new();
                     let mut start = 0;
                     for line in text.split(|&it| it == b'\n') {
-                        let setting = settings(line).find(|it| names.has_setting(it.name));
+                        let setting = settings(line).find(|it| {
+                            *known
+                                .entry(it.name)
+                                .or_insert_with(|| names.has_setting(it.name))
+                        });
                         found.extend(setting.map(|it| Found {
                             start: start + it.start,
                             ..it

@@ -315,3 +315,14 @@ fn error_line_fails_only_its_own_reload() {
         "{failure}"
     );
 }
+
+#[test]
+fn confirmed_reload_does_not_delay_check_of_next_edit() {
+    let mut life = confirming(ReconfigureKind::Signal);
+    life.confirm();
+    assert!(life.machine.reads_files_until() <= Some(life.now));
+
+    let mut life = awaiting_error(0);
+    life.next();
+    assert_eq!(life.machine.reads_files_until(), Some(life.now + 5 * S));
+}
