@@ -141,8 +141,8 @@ LAYOUTS = {
         PING,
         process="mosquitto",
         uid=1883,
-        # The tests need the image's own user.
-        reload=("--recipe=mosquitto", "--user=0"),
+        # The tests need the image's own user. They observe each edit in auto_id_prefix, for which the recipe restarts.
+        reload=("--recipe=mosquitto", "--user=0", "--restart-if-changed=settings: listener"),
         flags=("--kind=deployment", "--replicas=3", "--storage=none"),
         health_check="tcp://pod-ip:1883",
         snapshot="/mosquitto/data/mosquitto.db",
