@@ -36,7 +36,7 @@ fn only_startup_lines_cause_restart() {
                 match (change, should_restart) {
                     (None, true) => errors.push(format!("{name}: {line:?} does not restart")),
                     (Some(change), false) => {
-                        errors.push(format!("{name}: {line:?} restarts for {change}"))
+                        errors.push(format!("{name}: {line:?} restarts for {change}"));
                     }
                     (Some(_), true) | (None, false) => {}
                 }
