@@ -13,7 +13,7 @@ lychee=$(tests/tools/install.py lychee)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/src"
-cp -rL --parents ./*.md LICENSE config docs examples manifests tests/{.,benches,samples}/README.md \
+cp -rL --parents ./*.md LICENSE config docs examples manifests tests/{.,benches,recipes,samples}/README.md \
   tests/node/compare/project/file "$work/src"
 cp release/book.toml "$work"
 cd "$work/src"
