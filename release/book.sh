@@ -14,7 +14,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/src"
 cp -rL --parents ./*.md LICENSE config docs examples manifests tests/{.,benches,recipes,samples}/README.md \
-  tests/node/compare/project/file "$work/src"
+  tests/node/compare/project/file tests/recipes/nginx.yaml "$work/src"
 cp release/book.toml "$work"
 cd "$work/src"
 
