@@ -193,6 +193,7 @@ lose_canary() {
   begin_count
   begin_edit
   await "the canary serves the edit" 60 'dead=$(grep -m 1 "^dns .* 192\.0\.2\.$version " queries | cut -d" " -f2)'
+  await "the canary has confirmed its reload" 10 'kubesup rollout status daemonset/dns | grep "pass the stability window"'
   "$here/power.sh" off "$dead"
   mapfile -t nodes < <(printf '%s\n' "${nodes[@]}" | grep -vx "$dead")
 }

@@ -25,7 +25,7 @@ assert_version() { # POD_SELECTOR
 test_project() {
   local section=CHANGELOG.md#upgrade-a-project
   enter_project project
-  with_previous create_file_project
+  root=$previous with_previous run_commands "$create#steps" 1 2
   store_certificate
   block "$certificate" yaml 1 | add_annotations
   block "$certificate" nginx 1 >>web/files/default.conf
@@ -37,7 +37,11 @@ test_project() {
   with_previous apply_change
   send_requests
 
+  expect 1 "kubesup check -k web" 'restart-if-changed is not set'
+  kubesup recipes nginx | sed -n '/kubesup.dev\/restart-if-changed:/p; /^    [a-z]*: /p' |
+    insert_after web/deployment.yaml '^      annotations:' '      '
   expect 1 "kubesup check -k web" secret-on-disk
+  ! grep restart-if-changed output || fail "the project still lacks the restart rules"
   sed -i '/{name: kubesup, emptyDir/d' web/deployment.yaml
   block $section yaml 1 | insert_after web/deployment.yaml '^      volumes:' '        '
   block $section yaml 2 | insert_after web/deployment.yaml 'mountPath: \/usr\/local\/bin\/kubesup' '            '
