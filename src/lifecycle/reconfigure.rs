@@ -47,7 +47,7 @@ pub(super) struct ReloadState {
     pub(super) was_healthy: bool,
     /// Whether the program is known to have finished its startup, although no health check has succeeded.
     pub(super) has_started: bool,
-    /// When the last reload succeeded, unless the program has confirmed that it has read the files.
+    /// When a reload last succeeded without evidence that the program has read the files.
     pub(super) unconfirmed_at: Option<Duration>,
     /// When the last reload signal was sent.
     pub(super) signaled_at: Option<Duration>,

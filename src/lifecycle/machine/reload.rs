@@ -235,8 +235,9 @@ impl Lifecycle {
         let signaled = self.is_signal(reload.hook) && self.confirmation(reload.hook).is_none();
         commands.push(Command::Notify(Notice::Reconfigured { signaled }));
         self.reconfigure.succeeded(reload.hook);
-        let is_confirmed = self.confirmation(reload.hook).is_some() && !self.watches_files();
-        self.reconfigure.unconfirmed_at = (!is_confirmed).then_some(now.mono);
+        if self.confirmation(reload.hook).is_none() || self.watches_files() {
+            self.reconfigure.unconfirmed_at = Some(now.mono);
+        }
         if reload.hook == Hook::Reconfigure {
             self.reconfigure.incomplete = None;
         }

@@ -326,3 +326,18 @@ fn confirmed_reload_does_not_delay_check_of_next_edit() {
     life.next();
     assert_eq!(life.machine.reads_files_until(), Some(life.now + 5 * S));
 }
+
+#[test]
+fn confirmation_does_not_cover_earlier_file_updated_hook() {
+    let hook = ("hooks/file-updated", "f");
+    let mut life = Harness::new(policy().with(|settings| {
+        settings.reconfigure_confirm = Some(Confirmation::Workers);
+    }));
+    life.write(&[CONFIG_1, hook, ("files/a", "1")]);
+    life.after(60 * S);
+    life.write(&[CONFIG_2, hook, ("files/a", "2")]);
+    life.ended(Hook::FileUpdated, 0);
+    life.notify();
+    life.confirm();
+    assert_eq!(life.machine.reads_files_until(), Some(65 * S));
+}
