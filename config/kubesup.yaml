@@ -163,7 +163,7 @@ start-timeout: 60s
 # reconfigure-error: ^ERROR: cannot reload
 
 # Settings that the program reads only at startup, so that an edit of them restarts it: settings:NAME,…, or none. Each
-# line is one rule. The other rules are text:REGEX, always:REGEX, ignore:REGEX and files:GLOB,….
+# line is one rule. The other rules are text:REGEX, always:REGEX, ignore:REGEX, section:REGEX and files:GLOB,….
 # restart-if-changed: settings:port,user
 
 # Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an absolute path. The

@@ -18,6 +18,7 @@ reconfigure-error: '^\[(ALERT|WARNING)\] +\(\d+\) : (config : parsing \[[^"]*|Bi
 restart-if-changed: |
   files: {{name}}, *.cfg
   ignore: [ \t]+#([^"\n]|"[^"\n]*")*$
+  section: ^(global|defaults|frontend|listen|backend|peers|log-forward)([ \t].*)?$
   settings: backlog, maxconn, fd-hard-limit, ulimit-n, unix-bind, noreuseport, quiet, daemon, master-worker, pidfile
   settings: setenv, presetenv, unsetenv, resetenv, .if, .elif, .else, .endif
   text: ^(bind|stats[ \t]+socket)[ \t].*[ \t](?<name>backlog|maxconn|mode|user|group|uid|gid|cc|tcp-md5sig)[ \t]+\S+

@@ -17,6 +17,7 @@ reconfigure-confirm: 'line:^\[[\w :.-]+\] NOTICE: (pid \d+, \w+\(\), line \d+: )
 restart-if-changed: |
   files: {{name}}, *.conf
   ignore: [ \t]*;([^"\n]|"[^"\n]*")*$
+  section: ^\[.*\]
   settings: listen, listen.backlog, listen.setfib, listen.owner, listen.group, listen.mode, listen.acl_users
   settings: listen.acl_groups, pm.status_listen, rlimit_files, rlimit_core, process.priority, daemonize, include
 stop-signal: QUIT

@@ -38,5 +38,6 @@ notes: |
 
   The reload needs Unbound 1.17.1 or later. It keeps the cache unless you change the size of a cache, so a new forwarder
   affects a cached name only after its TTL. Unbound reloads a renewed TLS certificate only since version 1.25.
+  If an older version serves TLS, add the rule `always: ^tls-service-pem:` to `restart-if-changed`.
 
   The health check does not depend on another DNS server, so it does not notice a wrong forwarder.

@@ -15,14 +15,16 @@ use crate::{LinePattern, glob, path};
 pub struct RestartRules {
     /// The value of the setting, in lowercase.
     source: Arc<str>,
-    sections: Arc<[Section]>,
+    rule_sets: Arc<[FileRules]>,
 }
 
 /// The rules from one `files:` line to the next.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Section {
+struct FileRules {
     files: Globs,
     ignored: Vec<LinePattern>,
+    /// The patterns of the lines that begin a section of a file.
+    headers: Vec<LinePattern>,
     rules: Vec<Rule>,
 }
 
@@ -55,25 +57,25 @@ impl RestartRules {
         if text.trim() == "none" {
             return Ok(RestartRules::default());
         }
-        let mut sections = Vec::new();
-        let mut section = Section::default();
+        let mut rule_sets = Vec::new();
+        let mut rule_set = FileRules::default();
         let mut last = 1;
         for (line, rule) in (1..).zip(text.lines().map(str::trim)) {
             if rule.is_empty() || rule.starts_with('#') {
                 continue;
             }
-            if rule.starts_with("files:") && section != Section::default() {
-                sections.push(std::mem::take(&mut section).finish(last)?);
+            if rule.starts_with("files:") && rule_set != FileRules::default() {
+                rule_sets.push(std::mem::take(&mut rule_set).finish(last)?);
             }
-            section
+            rule_set
                 .add(rule)
                 .map_err(|cause| RestartRuleError { line, cause })?;
             last = line;
         }
-        sections.push(section.finish(last)?);
+        rule_sets.push(rule_set.finish(last)?);
         Ok(RestartRules {
             source: text.to_ascii_lowercase().into(),
-            sections: sections.into(),
+            rule_sets: rule_sets.into(),
         })
     }
 }
@@ -83,7 +85,7 @@ impl RestartRules {
     ///
     /// A line can name an optional file, so only a name that is almost that of a file counts as a mistake.
     pub fn misspelled_file<'a>(&'a self, paths: &[&'a str]) -> Option<(&'a str, &'a str)> {
-        let lists = self.sections.iter().map(|it| &it.files);
+        let lists = self.rule_sets.iter().map(|it| &it.files);
         let unmatched = lists.filter(|list| !paths.iter().any(|path| list.has_file(path)));
         unmatched.flat_map(|list| &list.included).find_map(|name| {
             let mut files = paths.iter().filter_map(|path| path.rsplit('/').next());
@@ -94,7 +96,7 @@ impl RestartRules {
     }
 }
 
-impl Section {
+impl FileRules {
     fn add(&mut self, rule: &str) -> Result<(), String> {
         let (kind, value) = rule.split_once(':').unwrap_or_default();
         let value = value.trim();
@@ -103,19 +105,20 @@ impl Section {
             "settings" => self.rules.push(Rule::Settings(Globs::settings(value)?)),
             "text" => self.rules.push(Rule::Text(LinePattern::parse(value)?)),
             "always" => self.rules.push(Rule::Always(LinePattern::parse(value)?)),
+            "section" => self.headers.push(LinePattern::parse(value)?),
             "ignore" => self.ignored.push(LinePattern::parse(value)?),
             _ => {
                 return Err(format!(
-                    "invalid rule {rule:?}: expected settings:NAME,…, text:REGEX, always:REGEX, ignore:REGEX or \
-                     files:GLOB,…, or only the word none"
+                    "invalid rule {rule:?}: expected settings:NAME,…, text:REGEX, always:REGEX, ignore:REGEX, \
+                     section:REGEX or files:GLOB,…, or only the word none"
                 ));
             }
         }
         Ok(())
     }
 
-    /// Rejects a section that selects nothing, whose `files:` line is probably after its rules.
-    fn finish(self, line: usize) -> Result<Section, RestartRuleError> {
+    /// Rejects rules that select nothing, whose `files:` line is probably after its rules.
+    fn finish(self, line: usize) -> Result<FileRules, RestartRuleError> {
         if self.rules.is_empty() {
             let cause = "expected a settings:, text: or always: rule after this line".to_owned();
             return Err(RestartRuleError { line, cause });

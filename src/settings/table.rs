@@ -182,7 +182,8 @@ macro_rules! table {
             RestartIfChanged ["restart-if-changed" "RULES" Pod Unset("settings:port,user")]
                 "Settings that the program reads only at startup, so that an edit of them restarts it: \
                  settings:NAME,…, or none"
-                + "Each line is one rule. The other rules are text:REGEX, always:REGEX, ignore:REGEX and files:GLOB,…."
+                + "Each line is one rule. The other rules are text:REGEX, always:REGEX, ignore:REGEX, section:REGEX and \
+                 files:GLOB,…."
                 { restart_if_changed: Option<RestartRules> = parsed(restart_rules) };
             ReconfigureCredentials ["reconfigure-credentials" "FILE" Pod Unset("files/token")]
                 "Credentials for the HTTP request of the reconfigure setting: files/NAME for a service file, or an \

@@ -17,6 +17,9 @@ files:
       timeout client 1h
       timeout server 1s
       timeout connect 1s
+    frontend other
+      bind 127.0.0.1:$PORT_3
+      backlog 55
     frontend web
       bind 127.0.0.1:$PORT
       bind 127.0.0.1:$PORT_2 ssl crt $FILES/tls.pem
@@ -51,9 +54,14 @@ edits:
     shows: version-2
   # HAProxy logs an alert for this backend, although the reload succeeds.
   - name: backend without servers
-    replace: {frontend web: "backend down\n  server a 127.0.0.1:$PORT_3 check maxconn 5\nfrontend web"}
+    replace: {frontend web: "backend down\n  server a 127.0.0.1:$BACKEND_PORT check maxconn 5\nfrontend web"}
     expect: reload
   - {name: backlog, insert: backlog 77, expect: restart, message: backlog, shows: backlog=77}
+  - name: backlog moved to another frontend
+    replace: {"  backlog 55\nfrontend web": "frontend web\n  backlog 55"}
+    expect: restart
+    message: backlog
+    shows: backlog=55
   - {name: implicit backlog, replace: {maxconn 100: maxconn 120}, expect: restart, message: maxconn, shows: backlog=120}
   - {name: mode of a socket, replace: {mode 600: mode 660}, expect: restart, message: mode, shows: mode=660}
   - {name: environment, replace: {stage-1: stage-2}, expect: restart, message: presetenv, shows: stage-2}

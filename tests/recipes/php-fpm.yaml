@@ -14,6 +14,11 @@ files:
     rlimit_files = 500
     include = $FILES/www.conf
   www.conf: |
+    [other]
+    pm = static
+    pm.max_children = 1
+    listen = 127.0.0.1:$PORT_2
+    listen.backlog = 55
     [www]
     listen = 127.0.0.1:$PORT ; for the web server
     listen.allowed_clients = 127.0.0.1
@@ -43,6 +48,11 @@ edits:
   - {name: allowed clients, replace: {clients = 127.0.0.1: "clients = 127.0.0.1,127.0.0.2"}, expect: reload}
   - {name: php.ini, replace: {expose_php = Off: expose_php = On}, expect: reload, shows: X-Powered-By}
   - {name: backlog, insert: listen.backlog = 77, expect: restart, message: listen.backlog, shows: backlog=77}
+  - name: backlog moved to another pool
+    replace: {"listen.backlog = 55\n[www]": "[www]\nlisten.backlog = 55"}
+    expect: restart
+    message: listen.backlog
+    shows: backlog=55
   - {name: removed limit, replace: {rlimit_files = 500: ""}, expect: restart, message: rlimit_files}
   - {name: typo, insert: typo = 1, expect: rejected, message: unknown entry 'typo'}
 lines:

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use regex::bytes::Captures;
 
-use super::{RestartRules, Rule, Section, is_name_byte};
+use super::{FileRules, RestartRules, Rule, is_name_byte};
 
 /// The maximum length of a setting's name in a message, in bytes. A longer word is probably data, and is omitted.
 const MAX_NAME_BYTES: usize = 64;
@@ -23,6 +23,8 @@ pub struct StartupLines {
 #[derive(PartialEq, Eq)]
 struct Piece {
     file: Arc<str>,
+    /// The header of the section that has the text. Empty if there is none.
+    section: Arc<[u8]>,
     setting: Option<Box<str>>,
     text: Box<[u8]>,
 }
@@ -78,7 +80,7 @@ impl StartupLines {
 
 impl Piece {
     fn is_same(&self, other: &Piece) -> bool {
-        self.file == other.file && self.text == other.text
+        self.file == other.file && self.section == other.section && self.text == other.text
     }
 
     fn change(&self) -> StartupChange {
@@ -112,17 +114,20 @@ impl RestartRules {
         let mut forbids_reload = None;
         for (path, content, is_secret) in files {
             let file: Arc<str> = path.into();
-            let piece = |found: &Found<'_>| Piece {
-                file: Arc::clone(&file),
-                setting: self.shown_name(found.name, is_secret),
-                text: found.text.into(),
-            };
-            let sections = self.sections.iter();
-            for section in sections.filter(|it| it.files.has_file(path)) {
-                let text = section.without_ignored(normalize(content));
-                pieces.extend(section.find(&text).iter().map(piece));
+            let rule_sets = self.rule_sets.iter();
+            for rule_set in rule_sets.filter(|it| it.files.has_file(path)) {
+                let text = rule_set.without_ignored(normalize(content));
+                let headers = rule_set.find_headers(&text);
+                let piece = |found: &Found<'_>| Piece {
+                    file: Arc::clone(&file),
+                    section: (headers.range(..=found.start).next_back())
+                        .map_or_default(|(_, it)| Arc::clone(it)),
+                    setting: self.shown_name(found.name, is_secret),
+                    text: found.text.into(),
+                };
+                pieces.extend(rule_set.find(&text).iter().map(piece));
                 if forbids_reload.is_none() {
-                    forbids_reload = section.find_always(&text).map(|it| piece(&it).change());
+                    forbids_reload = rule_set.find_always(&text).map(|it| piece(&it).change());
                 }
             }
         }
@@ -140,7 +145,7 @@ impl RestartRules {
     }
 }
 
-impl Section {
+impl FileRules {
     fn without_ignored(&self, mut text: Vec<u8>) -> Vec<u8> {
         for pattern in &self.ignored {
             if let Cow::Owned(rest) = pattern.regex().replace_all(&text, b"") {
@@ -148,6 +153,17 @@ impl Section {
             }
         }
         text
+    }
+
+    /// Returns the matches of the `section:` rules, by their position.
+    fn find_headers(&self, text: &[u8]) -> BTreeMap<usize, Arc<[u8]>> {
+        let matches = self
+            .headers
+            .iter()
+            .flat_map(|it| it.regex().find_iter(text));
+        matches
+            .map(|it| (it.start(), it.as_bytes().trim_ascii().into()))
+            .collect()
     }
 
     /// Returns the matches of the `settings:` and `text:` rules, in the order of the file.

@@ -165,3 +165,16 @@ fn only_near_miss_counts_as_misspelled_file() {
         );
     }
 }
+
+#[test]
+fn setting_restarts_if_it_moves_to_another_section() {
+    let rules = "section: ^\\[.*\\]\nsettings: port";
+    let old = "[a]\nport 1\n[b]\n";
+    for (new, expected) in [
+        ("[a]\n[b]\nport 1\n", Some("port")),
+        ("port 1\n[a]\n[b]\n", Some("port")),
+        ("[c]\n[a]\nlog 2\nport 1\n[d]\n", None),
+    ] {
+        assert_eq!(change(rules, old, new).as_deref(), expected, "{new}");
+    }
+}

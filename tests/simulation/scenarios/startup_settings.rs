@@ -26,6 +26,8 @@ fn startup_setting_restarts_each_program_once() {
         world.change(Change::Edit(StartOnly));
         world.assert_settles(Complete, StartOnly);
         assert_eq!(world.log.restarts.len(), setup.replicas);
+        let cause = world.summary().group.unwrap().startup_change.unwrap();
+        assert!(cause.starts_with("StartOnly in "), "{cause}");
         assert!(world.log.fewest_working >= Some(setup.replicas * 2 / 3));
         // The program's own probe notices a restart only afterward, as with `reconfigure: restart`.
         if setup.probe_target == ProbeTarget::Kubesup {
