@@ -13,7 +13,13 @@ pub fn without_members() -> Group {
     let group = Group::empty();
     group.extend_hook(
         "run",
-        "case $(cat {{pkg.svc_config_path}}/greeting) in bound*) echo cannot bind the address >&2; exit 1 ;; esac",
+        "case $(cat {{pkg.svc_config_path}}/greeting) in bound*) echo cannot bind the address >&2; exit 1 ;; esac\n\
+         echo $$ >{{pkg.svc_var_path}}/listening",
+    );
+    // A check that passed just before the exit would turn the failed start into a crash.
+    group.extend_hook(
+        "health-check",
+        "until kill -0 $(cat {{pkg.svc_var_path}}/listening) 2>/dev/null; do sleep 0.05; done 2>/dev/null",
     );
     group
 }
