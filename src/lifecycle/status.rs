@@ -223,17 +223,31 @@ impl Ended {
 
     /// Returns the last nonempty line of output.
     pub fn last_output(&self) -> Option<&str> {
-        let mut lines = self.output.iter().rev().map(|line| line.trim());
-        lines.find(|line| !line.is_empty())
+        last_nonempty(&self.output)
     }
 }
+
+const LAST_OUTPUT: &str = "last output: ";
 
 /// Formats the last line of output, with a hint if one is known.
 pub fn last_line(line: &str) -> String {
     match advice(line) {
-        Some(advice) => format!("last output: {line} ({advice})"),
-        None => format!("last output: {line}"),
+        Some(advice) => format!("{LAST_OUTPUT}{line} ({advice})"),
+        None => format!("{LAST_OUTPUT}{line}"),
     }
+}
+
+/// Returns text with the [`Ended::details`] of an exit, but without their line from this output. The hint remains.
+pub fn without_last_line(text: &str, output: &[String]) -> String {
+    match last_nonempty(output) {
+        Some(line) => text.replacen(&format!("; {LAST_OUTPUT}{line}"), "", 1),
+        None => text.to_owned(),
+    }
+}
+
+fn last_nonempty(output: &[String]) -> Option<&str> {
+    let mut lines = output.iter().rev().map(|line| line.trim());
+    lines.find(|line| !line.is_empty())
 }
 
 /// Why a main process exited, as reported by `/services`.

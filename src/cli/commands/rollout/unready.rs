@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
-use kubesup_lifecycle::status::{Phase, health_cause, health_line};
+use kubesup_lifecycle::status::{Phase, health_cause, health_line, without_last_line};
 use kubesup_rollout::TemplateHash;
 use kubesup_service::history::Change;
 use kubesup_service::status_body::{CheckName, StatusBody};
@@ -116,6 +116,7 @@ impl Diagnosis {
             Condition::Rejected
         } else if status.phase == Phase::BackingOff {
             output = last_output(status.last_changes.iter().rev());
+            reason = without_last_line(&reason, output.as_deref().unwrap_or_default());
             Condition::Down
         } else if check.name != CheckName::Healthy {
             Condition::Waiting
@@ -214,8 +215,38 @@ impl UnreadyPod {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::Condition::{Down, Exited, Pending, Restarted, Starting};
     use super::*;
+    use crate::display::changes::parse;
+
+    #[test]
+    fn reason_omits_output_that_diagnosis_quotes() {
+        let diagnose = |output: &[&str], end: &str| {
+            let run = json!({"started_at": 1, "hook": "run", "exit_code": 1, "output": output});
+            let reason = format!("down: the program exited with status 1{end}");
+            let status = json!({
+                "phase": "backing_off",
+                "checks": [{"name": "running", "required": true, "reasons": [reason]}],
+                "last_changes": [parse(&json!({"action": "restart", "hooks": [run]}))],
+            });
+            let status = serde_json::from_value(status).expect("a status");
+            let diagnosis = Diagnosis::of_status(&status, &[]).expect("a diagnosis");
+            assert_eq!(diagnosis.condition, Down);
+            assert_eq!(diagnosis.output, output);
+            diagnosis.reason
+        };
+        let exit = "down: the program exited with status 1";
+        assert_eq!(diagnose(&["a", " typo ", ""], "; last output: typo"), exit);
+        assert_eq!(
+            diagnose(&["typo"], "; last output: typo (advice)"),
+            format!("{exit} (advice)")
+        );
+        // The history can have dropped the output.
+        let end = "; last output: typo";
+        assert_eq!(diagnose(&[], end), format!("{exit}{end}"));
+    }
 
     #[test]
     fn only_lasting_error_of_new_pod_fails_update() {
