@@ -19,6 +19,10 @@ restart-if-changed: |
   text: (^|[ \t])(?<name>port|interface[a-z-]*|ip-(address|transparent|freebind|dscp)|so-[a-z]+|do-(ip4|ip6|udp|tcp)|incoming-num-tcp|sock-queue-timeout|tcp-mss|proxy-protocol-port|wait-limit(-cookie)?-netblock):\s*.*
   text: (^|[ \t])(?<name>(tls|ssl)-(port|service-key|service-pem|cert-bundle|system-cert|win-cert|ciphers|ciphersuites|protocols|use-sni|session-ticket-keys|additional-ports?)|additional-(tls|ssl)-port|(https|quic)-port|http-(nodelay|notls-downstream)|dnscrypt-[a-z-]+):\s*.*
   text: (^|[ \t])(?<name>control-(enable|interface|port|use-cert)|server-(key|cert)-file|rpz|rpz-[a-z-]+|tags|primary|master|url):\s*.*
+# A reload of these versions keeps the old certificate.
+older-versions:
+  before: "1.25"
+  restart-if-changed: 'always: (^|[ \t])(?<name>(tls|ssl)-service-pem):'
 required-lines: |
   server:
     interface: 0.0.0.0
@@ -37,7 +41,10 @@ notes: |
   [Run a node agent](../how-to/run-a-node-agent.md).
 
   The reload needs Unbound 1.17.1 or later. It keeps the cache unless you change the size of a cache, so a new forwarder
-  affects a cached name only after its TTL. Unbound reloads a renewed TLS certificate only since version 1.25.
-  If an older version serves TLS, add the rule `always: ^tls-service-pem:` to `restart-if-changed`.
+  affects a cached name only after its TTL.
+
+  Unbound reloads a renewed TLS certificate only since version 1.25. If you serve TLS, pass an image with such a tag, as in
+  `klutchell/unbound:1.26.0`. For any other image, the recipe adds an `always:` rule to `restart-if-changed`, so that every
+  change restarts an Unbound that has a `tls-service-pem`. If that image has version 1.25 or later, delete the rule.
 
   The health check does not depend on another DNS server, so it does not notice a wrong forwarder.

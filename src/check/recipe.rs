@@ -30,6 +30,15 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
             "is not set, so an edit of a setting that the program reads only at startup succeeds without any effect",
         ));
     }
+    if let Some(given) = value(Key::RestartIfChanged)
+        && let Some(older) = recipe.older_versions_for(image.map(String::as_str))
+        && !given.contains(older.restart_if_changed.trim_end())
+    {
+        gaps.push((
+            Key::RestartIfChanged,
+            "lacks a rule that older versions of the program need, and the image's tag does not name a later version",
+        ));
+    }
     if recipe.has_reload(method) {
         if recipe.reconfigure_error.is_some() && value(Key::ReconfigureError).is_none() {
             gaps.push((

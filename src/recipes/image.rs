@@ -12,6 +12,17 @@ pub(crate) fn matches(pattern: &str, reference: &str) -> bool {
     repository == wanted && tags.is_none_or(|tags| glob::matches(tags, tag.unwrap_or("latest")))
 }
 
+/// Returns the version with which the tag of a reference begins, as in `v1.26.0-alpine`.
+pub(crate) fn version(reference: &str) -> Option<Vec<u32>> {
+    let tag = split(reference).1?;
+    parse_version(tag.trim_start_matches('v').split('-').next()?)
+}
+
+/// Returns the numbers of a version such as `1.25`, which compare in the order of the releases.
+pub(crate) fn parse_version(text: &str) -> Option<Vec<u32>> {
+    text.split('.').map(|part| part.parse().ok()).collect()
+}
+
 /// Returns the shortest form of the repository, and the tag.
 fn split(reference: &str) -> (&str, Option<&str>) {
     let name = reference.split_once('@').map_or(reference, |it| it.0);

@@ -19,5 +19,5 @@ pub use built_in::{built_in, for_image, named};
 pub use error::RecipeError;
 pub use files::{Files, Place};
 pub use placeholders::Placeholders;
-pub use recipe::{Example, Recipe};
+pub use recipe::{Example, OlderVersions, Recipe};
 pub use reload::{EXIT_STATUS, parse_confirmation};

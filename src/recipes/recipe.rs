@@ -65,6 +65,8 @@ pub struct Recipe {
     pub reconfigure_error: Option<String>,
     /// The `restart-if-changed` setting.
     pub restart_if_changed: Option<String>,
+    /// The additional rules for versions of the program whose reload does less.
+    pub older_versions: Option<OlderVersions>,
     /// The `stop-signal` setting.
     pub stop_signal: Option<String>,
     /// The name and the text of each script that the commands can name.
@@ -79,6 +81,16 @@ pub struct Recipe {
     pub reload_cost: Option<String>,
     /// Markdown for the reference page.
     pub notes: Option<String>,
+}
+
+/// The restart rules that only older versions of the program need.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct OlderVersions {
+    /// The first version that does not need the rules, such as `1.25`.
+    pub before: String,
+    /// The lines that follow those of the recipe's `restart-if-changed`.
+    pub restart_if_changed: String,
 }
 
 /// The arguments of a typical `kubesup init` command.
@@ -123,6 +135,29 @@ impl Recipe {
     pub fn is_for(&self, reference: &str) -> bool {
         let mut images = self.images.iter();
         images.any(|pattern| image::matches(pattern, reference))
+    }
+
+    /// Returns the [`OlderVersions`], unless the image is one of `images` and its tag names a later version.
+    ///
+    /// The tag of any other image can be the version of something else.
+    pub fn older_versions_for(&self, image: Option<&str>) -> Option<&OlderVersions> {
+        let older = self.older_versions.as_ref()?;
+        let own = image.filter(|it| self.is_for(it));
+        let is_later = own.and_then(image::version) >= image::parse_version(&older.before);
+        (!is_later).then_some(older)
+    }
+
+    /// Returns the recipe with all restart rules that this image needs. Without an image, any version is possible.
+    #[must_use]
+    pub fn for_version_of(mut self, image: Option<&str>) -> Recipe {
+        if let Some(older) = self.older_versions_for(image) {
+            let common = self.restart_if_changed.iter().map(|it| it.trim_end());
+            let mut lines: Vec<_> = common.filter(|it| *it != "none").collect();
+            lines.push(&older.restart_if_changed);
+            self.restart_if_changed = Some(lines.join("\n"));
+        }
+        self.older_versions = None;
+        self
     }
 
     /// Returns the command for a chart, which cannot get it from the image.

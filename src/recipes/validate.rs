@@ -8,7 +8,7 @@ use kubesup_settings::{
 };
 
 use crate::workload::Kind;
-use crate::{EXIT_STATUS, Placeholders, Recipe, parse_confirmation};
+use crate::{EXIT_STATUS, Placeholders, Recipe, image, parse_confirmation};
 
 /// A top-level key, and the reason why its value is invalid.
 type Problem = (&'static str, String);
@@ -20,6 +20,7 @@ pub(crate) fn problems(recipe: &Recipe) -> Vec<Problem> {
     problems.extend(others.into_iter().map(|(key, it)| (key, it.to_owned())));
     problems.extend(names(recipe));
     problems.extend(commands(recipe));
+    problems.extend(older_versions(recipe).map(|reason| ("older-versions", reason)));
     problems
 }
 
@@ -57,6 +58,21 @@ fn settings(recipe: &Recipe) -> Vec<Problem> {
         Some((key, reason?))
     });
     problems.collect()
+}
+
+fn older_versions(recipe: &Recipe) -> Option<String> {
+    let older = recipe.older_versions.as_ref()?;
+    if image::parse_version(&older.before).is_none() {
+        let version = &older.before;
+        return Some(format!(
+            "invalid version {version:?}: expected numbers and dots, such as \"1.25\""
+        ));
+    }
+    let rules_alone = Recipe {
+        restart_if_changed: Some(older.restart_if_changed.clone()),
+        ..Recipe::default()
+    };
+    settings(&rules_alone).pop().map(|(_, reason)| reason)
 }
 
 fn unknown_placeholder(text: &str) -> Option<String> {

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::support::files_pod::FilesPod;
 use crate::support::kubesup::Kubesup;
+use crate::support::package::TestDir;
 use crate::support::wait_until;
 
 /// Reads `port` only at startup, and exits for the port `bad`.
@@ -76,6 +77,24 @@ fn every_edit_restarts_while_always_rule_matches() {
         wait_stable(&kubesup, line);
         assert_eq!(kubesup.main_pid() != pid, restarts, "{content}");
     }
+}
+
+#[test]
+fn watched_file_restarts_while_always_rule_matches() {
+    let volume = TestDir::new();
+    volume.write("tls.crt", "1");
+    let annotations = json!({
+        "kubesup.dev/reconfigure": "signal:HUP",
+        "kubesup.dev/restart-if-changed": "always: ^tls ",
+        "kubesup.dev/watch": volume.path(),
+    });
+    let pod = FilesPod::new("port 4711\ntext a\ntls on\n", annotations);
+    let kubesup = pod.kubesup().command(&["sh", "-c", PROGRAM]).start();
+    kubesup.wait_printed("serving a on 4711\n");
+    let pid = kubesup.main_pid();
+    volume.write("tls.crt", "2");
+    kubesup.wait_printed("serving a on 4711\nserving a on 4711\n");
+    assert_ne!(kubesup.main_pid(), pid);
 }
 
 #[test]

@@ -20,6 +20,8 @@ files:
     forward-zone:
       name: "."
       forward-addr: 127.0.0.1@$BACKEND_PORT
+  tls.crt: $CERTIFICATE_1
+  tls.key: $KEY
 backend: unbound
 # A query for the TXT record of version.
 probe:
@@ -44,6 +46,25 @@ edits:
     message: interface
     probe: {port: $PORT_2, send: *query, match: version-\d}
     shows: udp 127.0.0.1:$PORT_2
+  - name: TLS
+    insert: &tls |
+      interface: 127.0.0.1@$PORT_2
+      tls-port: $PORT_2
+      tls-service-pem: $FILES/tls.crt
+      tls-service-key: $FILES/tls.key
+    expect: restart
+    message: interface
+    probe: &subject {run: "openssl s_client -connect 127.0.0.1:$PORT_2 </dev/null | grep ^subject"}
+    shows: version-1
+  # This version keeps its certificate in a reload.
+  - name: certificate
+    after: TLS
+    insert: *tls
+    replace: {$CERTIFICATE_1: $CERTIFICATE_2}
+    expect: restart
+    message: tls-service-pem
+    probe: *subject
+    shows: version-2
   - {name: wrong interface, insert: "interface: 192.0.2.1@$PORT_2", expect: failed, message: could not open ports}
   - name: typo
     insert: "typo: 1"

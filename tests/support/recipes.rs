@@ -75,6 +75,8 @@ pub struct Request {
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Edit {
     pub name: String,
+    /// The name of an edit to apply first.
+    pub after: Option<String>,
     pub insert: Option<String>,
     #[serde(default)]
     pub replace: Pairs,

@@ -54,7 +54,7 @@ pub fn recipes(arguments: &Arguments) -> Result<(), StartError> {
     match &arguments.recipe {
         None => print(&list()),
         Some(name) => print(&chart_values(
-            &load(name).map_err(StartError::Usage)?,
+            &load(name).map_err(StartError::Usage)?.for_version_of(None),
             arguments,
         )),
     }

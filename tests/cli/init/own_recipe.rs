@@ -118,6 +118,27 @@ fn all_missing_keys_are_reported_together() {
 }
 
 #[test]
+fn rules_for_older_versions_are_validated_and_replace_none() {
+    let with_older = |version: &str, rule: &str| {
+        with_recipe(&format!(
+            "{MINIMAL}older-versions: {{before: '{version}', restart-if-changed: '{rule}'}}\n"
+        ))
+    };
+    let project = Project::new(&with_older("2", "settings: a"), ARGUMENTS);
+    assert_eq!(project.setting("restart-if-changed"), Some("settings: a\n"));
+    for (version, rule, text) in [
+        ("2.x", "settings: a", "invalid version"),
+        ("2", "a", "invalid rule"),
+    ] {
+        assert_rejected(
+            &with_older(version, rule),
+            ARGUMENTS,
+            &["older-versions: ", text],
+        );
+    }
+}
+
+#[test]
 fn invalid_flag_writes_nothing() {
     for (flags, text) in [
         ("--reconfigure-error '('", "--reconfigure-error"),

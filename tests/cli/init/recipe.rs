@@ -27,6 +27,9 @@ fn assert_has_restart_rules(project: &Project) {
     let main = recipe["files"].as_object().and_then(|it| it.keys().next());
     let rules = recipe["restart-if-changed"].as_str();
     let rules = rules.map(|rules| rules.replace("{{name}}", main.expect("a main file")));
+    // No caller's image has the tag of a later version.
+    let older = recipe["older-versions"]["restart-if-changed"].as_str();
+    let rules = rules.map(|rules| rules + &older.map_or_default(|it| format!("{it}\n")));
     assert_eq!(project.setting("restart-if-changed"), rules.as_deref());
 }
 
@@ -346,6 +349,34 @@ fn check_names_each_missing_protection() {
             "sed -i 's/image: nats/image: own/' web/statefulset.yaml; kubesup check -k web",
         );
         assert!(!output.contains("kubesup recipes"), "{output}");
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn only_later_version_of_own_image_omits_rule_for_older_versions() {
+    for (image, is_later) in [
+        ("klutchell/unbound:1.25", true),
+        ("docker.io/klutchell/unbound:v1.100.2-alpine", true),
+        ("klutchell/unbound:1.24.9", false),
+        ("klutchell/unbound:1.9", false),
+        ("klutchell/unbound:1", false),
+        ("klutchell/unbound:main", false),
+        ("klutchell/unbound", false),
+        ("own:2.0 --recipe unbound", false),
+    ] {
+        let dir = with_known_image("klutchell/unbound");
+        let project = Project::new(&dir, &format!("--image {image} --file unbound.conf"));
+        let rules = project.setting("restart-if-changed").expect("rules");
+        assert_eq!(rules.contains("\nalways: "), !is_later, "{image}");
+        succeeds(&dir, "kubesup check --strict -k web");
+        if is_later {
+            succeeds(
+                &dir,
+                "sed -i 's/unbound:v\\?1[.0-9]*/unbound:1.22/' web/deployment.yaml",
+            );
+            assert_check_fails(&dir, "web", &["older versions", "kubesup recipes unbound"]);
+        }
     }
 }
 

@@ -160,7 +160,14 @@ impl<'a> Subject<'a> {
 
         let start = |backend_port| Workload::start(self.case, chart.clone(), backend_port);
         match scenario {
-            Scenario::Success(edit) => succeed(start(self.backend_port), edit),
+            Scenario::Success(edit) => {
+                let workload = start(self.backend_port);
+                if let Some(name) = &edit.after {
+                    let first = self.case.data.edits.iter().find(|it| it.name == *name);
+                    Attempt::begin(&workload, first.expect(name)).finish();
+                }
+                succeed(workload, edit);
+            }
             Scenario::Failure(edit) => self.fail(start(self.backend_port), edit, None),
             Scenario::WithoutCheck(edit) => {
                 let message = edit.without_check.as_ref().or(edit.message.as_ref());

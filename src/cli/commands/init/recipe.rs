@@ -18,7 +18,7 @@ pub(super) fn choose(arguments: &Arguments) -> Result<Option<Recipe>, Vec<String
         Some(argument) => Some(load(argument)?),
         None => for_image(&arguments.image).cloned(),
     };
-    Ok(recipe)
+    Ok(recipe.map(|it| it.for_version_of(Some(&arguments.image))))
 }
 
 /// Gives each file without a `PATH` its path from the recipe, and returns a message for each path that is taken.
