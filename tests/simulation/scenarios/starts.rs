@@ -157,6 +157,16 @@ fn new_pod_reloads_fix_although_started_revision_is_never_healthy() {
 }
 
 #[test]
+fn new_pod_without_signal_handler_gets_fix_after_hold() {
+    let reload = Reload::Signal;
+    let mut world = reloaded(Setup { reload, ..SETUP }, &[ReloadOnly]);
+    world.change(Change::Obsolete(Old));
+    // kubesup holds the signal for 60 seconds.
+    recovers_from(&mut world, Change::Delete(0), 60 + 30);
+    assert_reported(&mut world, ReloadOnly);
+}
+
+#[test]
 #[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn program_restarts_in_place_and_in_new_container() {
     for change in [Change::Exit(0), Change::Crash(0)] {
