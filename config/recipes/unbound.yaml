@@ -43,8 +43,9 @@ notes: |
   The reload needs Unbound 1.17.1 or later. It keeps the cache unless you change the size of a cache, so a new forwarder
   affects a cached name only after its TTL.
 
-  Unbound reloads a renewed TLS certificate only since version 1.25. If you serve TLS, pass an image with such a tag, as in
-  `klutchell/unbound:1.26.0`. For any other image, the recipe adds an `always:` rule to `restart-if-changed`, so that every
-  change restarts an Unbound that has a `tls-service-pem`. If that image has version 1.25 or later, delete the rule.
+  Unbound reloads a renewed TLS certificate only since version 1.25. If you serve TLS, name that version or a later one in
+  the image's tag, as in `klutchell/unbound:1.26.0`. Otherwise, the recipe adds an `always:` rule to `restart-if-changed`,
+  and every change restarts an Unbound that has a `tls-service-pem`. The recipe also adds the rule for an image from another
+  repository, because its tag need not be Unbound's version. If that image has Unbound 1.25 or later, delete the rule.
 
   The health check does not depend on another DNS server, so it does not notice a wrong forwarder.

@@ -32,7 +32,7 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     }
     if let Some(given) = value(Key::RestartIfChanged)
         && let Some(older) = recipe.older_versions_for(image.map(String::as_str))
-        && !given.contains(older.restart_if_changed.trim_end())
+        && !has_lines(given, &older.restart_if_changed)
     {
         gaps.push((
             Key::RestartIfChanged,
@@ -69,4 +69,10 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
             .with_suggestion(&[fix])
     });
     findings.collect()
+}
+
+/// Returns whether the rules have each of these lines. A line that is commented out does not count.
+fn has_lines(rules: &str, lines: &str) -> bool {
+    let has = |line: &str| rules.lines().any(|it| it.trim() == line.trim());
+    lines.trim().lines().all(has)
 }

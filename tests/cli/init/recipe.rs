@@ -376,6 +376,9 @@ fn only_later_version_of_own_image_omits_rule_for_older_versions() {
                 "sed -i 's/unbound:v\\?1[.0-9]*/unbound:1.22/' web/deployment.yaml",
             );
             assert_check_fails(&dir, "web", &["older versions", "kubesup recipes unbound"]);
+        } else if image.starts_with("klutchell/") {
+            succeeds(&dir, "sed -i 's/always: /# always: /' web/deployment.yaml");
+            assert_check_fails(&dir, "web", &["older versions"]);
         }
     }
 }
