@@ -19,6 +19,7 @@ pub mod render;
 pub mod rollout;
 mod run;
 mod settings;
+mod setup;
 mod suggest;
 mod workload_argument;
 mod yaml_text;

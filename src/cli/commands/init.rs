@@ -3,21 +3,16 @@
 mod arguments;
 mod container;
 mod context;
-mod directory;
 mod files;
-mod image;
 mod placement;
 mod plan;
 mod recipe;
-mod reload;
 mod storage;
 mod warning;
 
 use std::path::Path;
 
 pub use arguments::Arguments;
-use handlebars::Handlebars;
-use image::Image;
 use kubesup_recipes::workload::Kind;
 use kubesup_settings::names::is_label;
 use kubesup_settings::printable;
@@ -28,6 +23,8 @@ use warning::Warning;
 use super::failure::print_error;
 use super::inspect::print;
 use super::rbac;
+use super::setup::image::{self, Image};
+use super::setup::{directory, templates::render};
 use super::suggest::line as shell_line;
 use crate::StartError;
 
@@ -59,7 +56,7 @@ const PACKAGE: [(&str, &str); 5] = [
 /// Writes the project and prints the next steps. After an error, no file has changed.
 pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
     let usage = |line| StartError::Usage(vec![line]);
-    let recipe = recipe::choose(&arguments);
+    let recipe = arguments.program.recipe_for(&arguments.image);
     let kind = arguments.kind(recipe.as_ref().ok().and_then(Option::as_ref));
     let name = project_name(&arguments.directory, kind).map_err(usage)?;
     let files = files::read(&arguments.files, &arguments.templates);
@@ -78,7 +75,7 @@ pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
         print(&describe(&arguments.image, image))?;
     }
     let config = image.as_ref().ok().map(|image| &image.config);
-    let has_command = !arguments.command.is_empty()
+    let has_command = !arguments.program.command.is_empty()
         || (!files.is_empty() && recipe.as_ref().is_some_and(|it| !it.command.is_empty()));
     let plan = Plan::new(&arguments, name, recipe.as_ref(), files, config);
     if let (Err(error), false) = (&image, has_command) {
@@ -221,15 +218,4 @@ fn project_name(directory: &Path, kind: Kind) -> Result<String, String> {
     Err(format!(
         "invalid project name {name:?}: {cause}; choose a directory such as my-app"
     ))
-}
-
-fn render(source: &str, context: &Value) -> Result<String, StartError> {
-    let mut engine = Handlebars::new();
-    engine.register_escape_fn(handlebars::no_escape);
-    engine.set_strict_mode(true);
-    engine.render_template(source, context).map_err(|error| {
-        StartError::Problems(vec![format!(
-            "cannot render the project: {error}; report this as a kubesup bug"
-        )])
-    })
 }

@@ -4,12 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use kubesup_recipes::workload::{Ids, Kind, Port, Storage, Volume};
-use kubesup_recipes::{Recipe, parse_confirmation};
-use kubesup_settings::private::Audience;
-use kubesup_settings::{HealthCheck, LinePattern, Reconfigure, command, signal};
+use kubesup_recipes::Recipe;
+use kubesup_recipes::workload::{Kind, Port, Storage, Volume};
 
-use crate::commands::DEFAULT_IMAGE;
+use crate::commands::setup::flags::{Flags, parse_image};
 
 const HELP: &str = "\
 The project has your configuration files, and the manifests of a workload that tries each edit on
@@ -44,9 +42,6 @@ Examples:
   # Run your own command, which names the file, on every node
   kubesup init agent --kind daemonset --image agent:1.0 --template a.conf -- agent -c a.conf";
 
-/// The value that turns off a part of a recipe.
-pub(super) const NONE: &str = "none";
-
 /// The arguments of `kubesup init`.
 #[derive(Debug, Args)]
 #[command(about = None, long_about = None, after_help = HELP)]
@@ -57,9 +52,6 @@ pub struct Arguments {
     /// Image that contains the program
     #[arg(long, value_parser = parse_image)]
     pub(super) image: String,
-    /// Name of a built-in recipe, path of a recipe file, or "none" [default: the recipe for the image, if any]
-    #[arg(long, value_name = "NAME|FILE")]
-    pub(super) recipe: Option<String>,
     /// Kind of workload [default: deployment]
     #[arg(long, ignore_case = true)]
     #[arg(value_parser = PossibleValuesParser::new(Kind::ALL.map(Kind::resource)).try_map(|it| it.parse::<Kind>()))]
@@ -76,12 +68,6 @@ pub struct Arguments {
     /// Port on which the program listens, if any. Can be repeated [default: the image's port, if it has exactly one]
     #[arg(long = "port", value_name = "PORT[/udp]")]
     pub(super) ports: Vec<Port>,
-    #[arg(long, value_name = "CHECK", value_parser = validated(HealthCheck::parse))]
-    #[arg(
-        help = "Check that fails if the program does not work: http[s]://pod-ip:PORT/PATH or exec:COMMAND \
-                  [default: connect to the first TCP port]"
-    )]
-    pub(super) health_check: Option<String>,
     /// Configuration file whose edits reload the program, and the path at which the program reads it. FILE is in or
     /// under the working directory. Can be repeated
     #[arg(long = "file", value_name = "FILE[=PATH]")]
@@ -89,38 +75,8 @@ pub struct Arguments {
     /// Like --file, but the file becomes a template with values, and an edit of it replaces the Pods. Can be repeated
     #[arg(long = "template", value_name = "FILE[=PATH]")]
     pub(super) templates: Vec<String>,
-    /// Command that validates changed files before the program loads them, such as "nginx -t", or "none"
-    #[arg(long, value_name = "COMMAND", value_parser = validated(command::parse))]
-    pub(super) check: Option<String>,
-    #[arg(long, value_name = "METHOD", value_parser = validated(Reconfigure::parse))]
-    #[arg(
-        help = "Method for reloading the program: signal:HUP, http[s]://:PORT/PATH, exec:COMMAND, restart or none \
-                  [default: an edit restarts the program]"
-    )]
-    pub(super) reconfigure: Option<String>,
-    /// Evidence that the program completed a reload, within 10 seconds: "workers", line:REGEX, output:TEXT, or
-    /// "exit-status" if an exec: reload fails when the program refuses the edit
-    #[arg(long, value_name = "EVIDENCE", value_parser = validated(parse_confirmation))]
-    pub(super) reconfigure_confirm: Option<String>,
-    /// Pattern for the line with which the program reports a refused reload
-    #[arg(long, value_name = "REGEX", value_parser = validated(LinePattern::parse))]
-    pub(super) reconfigure_error: Option<String>,
-    /// Rule for the lines that a reload ignores, so that an edit of them restarts the program, such as
-    /// "settings: port, user", or "none". Can be repeated
-    #[arg(long, value_name = "RULE")]
-    pub(super) restart_if_changed: Vec<String>,
-    /// Signal that stops the program gracefully [default: the image's STOPSIGNAL]
-    #[arg(long, value_name = "SIGNAL", value_parser = validated(parse_signal))]
-    pub(super) stop_signal: Option<String>,
-    /// User that runs the container. Any UID except 0 meets the restricted Pod Security Standard [default: the image's user]
-    #[arg(long, value_name = "UID[:GID]")]
-    pub(super) user: Option<Ids>,
-    /// kubesup image for the init container
-    #[arg(long, value_name = "IMAGE", default_value = DEFAULT_IMAGE, value_parser = parse_image)]
-    pub(super) kubesup_image: String,
-    /// Command that runs the program in the foreground. It replaces both the image's entrypoint and its command
-    #[arg(last = true)]
-    pub(super) command: Vec<String>,
+    #[command(flatten)]
+    pub(super) program: Flags,
 }
 
 impl Arguments {
@@ -149,27 +105,4 @@ impl Arguments {
         }
         problems
     }
-}
-
-/// Returns a parser that validates the value of a setting, and keeps its text for the annotation.
-fn validated<T, E: ToString>(
-    parse: fn(&str) -> Result<T, E>,
-) -> impl Fn(&str) -> Result<String, String> + Clone {
-    move |text| match parse(text) {
-        Ok(_) => Ok(text.to_owned()),
-        Err(reason) => Err(Audience::Trusted.view(&reason.to_string()).into_owned()),
-    }
-}
-
-fn parse_signal(text: &str) -> Result<i32, &'static str> {
-    signal::number(text).ok_or("expected a name such as QUIT, or a number from 1 to 64")
-}
-
-fn parse_image(text: &str) -> Result<String, &'static str> {
-    if !text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[')
-        || !text.chars().all(|c| c.is_ascii_graphic())
-    {
-        return Err("expected an image reference, such as nginx:1.28");
-    }
-    Ok(text.to_owned())
 }

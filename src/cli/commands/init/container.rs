@@ -4,40 +4,15 @@ use kubesup_check::shell;
 use kubesup_recipes::Recipe;
 use kubesup_recipes::workload::{Ids, Port, Protocol};
 use kubesup_settings::{Reconfigure, signal};
-use serde::Serialize;
 
 use super::Warning;
 use super::arguments::Arguments;
-use super::image::Config;
-use super::reload::Reload;
+use crate::commands::setup::image::Config;
+use crate::commands::setup::reload::Reload;
+use crate::commands::setup::user::User;
 
 /// The number of ports of each protocol that `manifests/components/network-policy` lists for a project.
 const MAX_ADMITTED_PORTS: usize = 8;
-
-/// The kind of user that runs kubesup and starts the program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum User {
-    Root,
-    /// An ID other than 0. Only this kind satisfies `runAsNonRoot`.
-    Numeric,
-    /// A name other than root.
-    Named,
-    /// The user of an image that no tool could read.
-    Unknown,
-}
-
-impl User {
-    /// Classifies `USER[:GROUP]`.
-    fn parse(text: &str) -> User {
-        let user = text.split_once(':').map_or(text, |(user, _)| user);
-        match (user, user.parse::<u32>()) {
-            ("" | "root", _) | (_, Ok(0)) => User::Root,
-            (_, Ok(_)) => User::Numeric,
-            (_, Err(_)) => User::Named,
-        }
-    }
-}
 
 /// The program's container.
 pub(super) struct Container {
@@ -60,7 +35,7 @@ impl Container {
         reload: &Reload,
         warnings: &mut Vec<Warning>,
     ) -> Container {
-        let ids = arguments.user.or(recipe.user);
+        let ids = arguments.program.user.or(recipe.user);
         let user = match (ids, image) {
             (Some(ids), _) if ids.uid == 0 => User::Root,
             (Some(_), _) => User::Numeric,
@@ -69,7 +44,7 @@ impl Container {
         };
         let empty = Config::default();
         let image = image.unwrap_or(&empty);
-        let chosen = arguments.stop_signal.as_deref();
+        let chosen = arguments.program.stop_signal.as_deref();
         let chosen = chosen.or(recipe.stop_signal.as_deref());
         if let (Some(chosen), Some(declared)) = (chosen, image.stop_signal())
             && signal::number(chosen) != signal::number(declared)
@@ -77,7 +52,8 @@ impl Container {
             warnings.push(Warning::OtherStopSignal(declared.to_owned()));
         }
         let stop_signal = chosen.or(image.stop_signal());
-        let command = shell::with_exec(command(&arguments.command, recipe, image, warnings));
+        let command =
+            shell::with_exec(command(&arguments.program.command, recipe, image, warnings));
         if matches!(reload.method(), Some(Reconfigure::Signal(_))) && shell::keeps_signals(&command)
         {
             warnings.push(Warning::SignalToShell);
@@ -111,11 +87,7 @@ fn command(
     image: &Config,
     warnings: &mut Vec<Warning>,
 ) -> Vec<String> {
-    let entrypoint = match image.entrypoint.as_deref() {
-        // A Dockerfile can clear the entrypoint of its base image in this way.
-        Some([word]) if word.is_empty() => &[],
-        words => words.unwrap_or_default(),
-    };
+    let entrypoint = image.entrypoint();
     let given = if given.is_empty() {
         &recipe.command
     } else {

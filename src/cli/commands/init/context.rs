@@ -5,16 +5,14 @@ use kubesup_settings::printable;
 use serde_json::{Value, json};
 
 use super::arguments::Arguments;
-use super::container::User;
 use super::files::{self, ConfigFile, Delivery};
 use super::placement::Placement;
 use super::plan::Plan;
 use super::recipe;
+use crate::commands::setup::templates::reload_values;
+use crate::commands::setup::user::User;
 use crate::commands::suggest::quoted;
-use crate::commands::yaml_text::{rules, scalar};
-
-/// The indentation of the lines of a Pod's annotation in `starter/workload.yaml`.
-const ANNOTATION_INDENT: usize = 10;
+use crate::commands::yaml_text::scalar;
 
 pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<'_>) -> Value {
     let Plan {
@@ -31,27 +29,29 @@ pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<
         health_port.map(|port| format!("{}://pod-ip:{}", port.protocol.name(), port.number));
     let health_check = reload.health_check.clone().or(port_check);
     let command = placement.redirect(&container.command);
-    let setting = |value: &Option<String>, prefix| {
-        Some(scalar(&placement.redirect_setting(value.as_ref()?, prefix)))
-    };
+    let redirect = |value: &str, prefix: &str| placement.redirect_setting(value, prefix);
     let first = |delivery| files.iter().find(|file| file.delivery == delivery);
     let template = first(Delivery::Template).map_or("FILE", |file| &file.path);
-    let restart_rules = reload.restart_rules.as_ref().filter(|_| reload.reloads());
     let required = recipe.required_lines.iter().flat_map(|text| text.lines());
     let claims = plan.claims.volumes.iter().map(|(name, volume)| {
         let path = volume.path();
         json!({"name": name, "path": scalar(path), "target": scalar(&format!("/copy{path}"))})
     });
     let env = recipe.env.iter();
-    json!({
+    let mut context = json!({
         "directory": quoted(arguments.directory.as_os_str()),
         "name": name,
         "yaml_name": scalar(name),
+        "service": name,
+        "yaml_service": scalar(name),
+        "account": name,
+        "prefix": "",
+        "token": if container.user == User::Root { "root" } else { "private" },
         "kind": plan.kind,
         "resource": plan.kind.resource(),
         "replicas": plan.replicas,
         "image": scalar(&arguments.image),
-        "kubesup_image": scalar(&arguments.kubesup_image),
+        "kubesup_image": scalar(&arguments.program.kubesup_image),
         "recipe": printable::line(&recipe.name),
         "required_lines": required.map(printable::line).collect::<Vec<_>>(),
         "secret_files": recipe::secret_files(recipe),
@@ -60,11 +60,6 @@ pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<
         "user": container.user,
         "ids": container.ids,
         "stop_signal": container.stop_signal.as_deref().map(scalar),
-        "check": setting(&reload.check, ""),
-        "reconfigure": setting(&reload.reconfigure, "exec:"),
-        "confirmation": reload.confirmation().map(scalar),
-        "reconfigure_error": reload.error.as_deref().map(scalar),
-        "restart_rules": restart_rules.map(|text| rules(text, ANNOTATION_INDENT)),
         "links": (!placement.links.is_empty()).then(|| scalar(&placement.links.join(", "))),
         "copies": placement.copies.iter().map(|path| json!({
             "path": scalar(path),
@@ -75,7 +70,7 @@ pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<
         "ports": ports,
         "container_ports": container.named_ports().map(|(name, port)| json!({"name": name, "port": port})).collect::<Vec<_>>(),
         "health_port": health_port,
-        "health_check": setting(&health_check, "exec:"),
+        "health_check": health_check.map(|it| scalar(&redirect(&it, "exec:"))),
         "is_port_check": reload.health_check.is_none() && health_port.is_some(),
         "needs_sysctl": container.user != User::Root && ports.iter().any(|port| port.number < 1024),
         "live_directories": files::directories(files, Delivery::Live),
@@ -84,5 +79,9 @@ pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<
         "template_directories": files::directories(files, Delivery::Template),
         "first_template": template,
         "first_file": files.first().map_or("config/FILE".to_owned(), ConfigFile::project_path),
-    })
+    });
+    if let Value::Object(values) = &mut context {
+        values.extend(reload_values(reload, redirect));
+    }
+    context
 }

@@ -6,9 +6,10 @@ use std::path::Path;
 use kubesup_settings::command;
 use kubesup_settings::paths::SERVICES;
 
-use super::container::{Container, User};
+use super::container::Container;
 use super::files::{ConfigFile, relative_path};
 use super::{Warning, shell_line};
+use crate::commands::setup::user::User;
 
 /// The directories that a copy cannot replace. They are large, contain the container's other mounts, or have files that
 /// only root may change.

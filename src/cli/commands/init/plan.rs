@@ -8,12 +8,12 @@ use kubesup_recipes::{Placeholders, Recipe, for_image};
 use super::arguments::Arguments;
 use super::container::{self, Container};
 use super::files::{ConfigFile, Delivery};
-use super::image::Config;
 use super::placement::{self, Placement};
-use super::reload::Reload;
 use super::storage::Claims;
 use super::{Warning, recipe};
 use crate::commands::recipes::names;
+use crate::commands::setup::image::Config;
+use crate::commands::setup::reload::Reload;
 
 /// The number of Pods of a Deployment or a StatefulSet, unless a flag or the recipe sets it.
 const DEFAULT_REPLICAS: i32 = 3;
@@ -58,7 +58,7 @@ impl Plan {
             recipe.command.clear();
             recipe.required_lines = None;
         } else if main.is_none()
-            && arguments.command.is_empty()
+            && arguments.program.command.is_empty()
             && recipe.command.iter().any(|it| Placeholders::needs_file(it))
         {
             warnings.push(Warning::NoMainFile(recipe.typical_values().file));
@@ -66,7 +66,12 @@ impl Plan {
         let ports = container::ports(arguments, &recipe, image, &mut warnings);
         let recipe = recipe.expand(&recipe::placeholders(&recipe, main, &ports, &name));
 
-        let reload = Reload::new(arguments, has_settings.then_some(&recipe));
+        let has_live_files = !arguments.files.is_empty();
+        let reload = Reload::new(
+            &arguments.program,
+            has_settings.then_some(&recipe),
+            has_live_files,
+        );
         let container = Container::new(arguments, &recipe, image, ports, &reload, &mut warnings);
         let mut commands = reload.commands();
         commands.push(container.command.clone());
@@ -88,7 +93,7 @@ impl Plan {
             claims,
             warnings,
         };
-        problems.extend(plan.reload.conflicts(arguments));
+        problems.extend(plan.reload.conflicts(&arguments.program, has_live_files));
         problems.extend(plan.missing_port());
         problems.extend(plan.find_unused_files(has_settings));
         problems.extend(plan.missing_flags(arguments, has_settings));
@@ -198,7 +203,7 @@ impl Plan {
 
     fn warn_about_reload(&mut self, arguments: &Arguments, has_recipe: bool) {
         if !arguments.files.is_empty() {
-            let warnings = self.reload.warnings(arguments, has_recipe);
+            let warnings = Warning::for_reload(&self.reload, &arguments.program, has_recipe);
             self.warnings.extend(warnings);
         }
         let confirmation = self.reload.confirmation().unwrap_or_default();

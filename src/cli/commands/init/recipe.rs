@@ -3,23 +3,12 @@
 use std::path::Path;
 
 use kubesup_recipes::workload::Port;
-use kubesup_recipes::{Placeholders, Recipe, for_image};
+use kubesup_recipes::{Placeholders, Recipe};
 
-use super::arguments::{Arguments, NONE};
+use super::arguments::Arguments;
 use super::files::{self, ConfigFile, Delivery};
 use super::placement::is_named;
-use super::reload::Reload;
-use crate::commands::recipes::load;
-
-/// Returns the recipe of `--recipe`, or otherwise that of the image.
-pub(super) fn choose(arguments: &Arguments) -> Result<Option<Recipe>, Vec<String>> {
-    let recipe = match arguments.recipe.as_deref() {
-        Some(NONE) => None,
-        Some(argument) => Some(load(argument)?),
-        None => for_image(&arguments.image).cloned(),
-    };
-    Ok(recipe.map(|it| it.for_version_of(Some(&arguments.image))))
-}
+use crate::commands::setup::reload::Reload;
 
 /// Gives each file without a `PATH` its path from the recipe, and returns a message for each path that is taken.
 ///
@@ -29,11 +18,11 @@ pub(super) fn place_files(
     arguments: &Arguments,
     files: &mut [ConfigFile],
 ) -> Vec<String> {
-    let helpers = Reload::from_flags(arguments).commands();
+    let helpers = Reload::from_flags(&arguments.program).commands();
     let place = |file: &ConfigFile| {
         let is_script = helpers.iter().any(|helper| is_named(file, helper));
         let is_placed = file.destination.is_some()
-            || is_named(file, &arguments.command)
+            || is_named(file, &arguments.program.command)
             || recipe.scripts.contains_key(&file.path);
         let place = recipe.files.place(&file.path)?;
         let stays = is_placed || (is_script && place.is_fallback);
@@ -44,7 +33,7 @@ pub(super) fn place_files(
     let is_any_known = places.iter().flatten().any(|place| !place.is_fallback)
         || files
             .iter()
-            .any(|it| it.destination.is_some() || is_named(it, &arguments.command));
+            .any(|it| it.destination.is_some() || is_named(it, &arguments.program.command));
     if !is_any_known {
         return Vec::new();
     }
@@ -73,7 +62,7 @@ pub(super) fn main_file<'a>(
     candidates()
         .find(|file| file.destination.as_deref() == Some(path))
         .or_else(|| candidates().find(|file| place(file).is_some_and(|it| it.is_main)))
-        .or_else(|| candidates().find(|file| is_named(file, &arguments.command)))
+        .or_else(|| candidates().find(|file| is_named(file, &arguments.program.command)))
 }
 
 /// Returns the values of the placeholders. Without a main file, the program reads the one in its image.

@@ -7,7 +7,7 @@ use kubesup_recipes::workload::{Kind, Storage, Volume};
 
 use super::Warning;
 use super::arguments::Arguments;
-use super::image::Config;
+use crate::commands::setup::image::Config;
 
 /// The size of a claim, unless a flag or the recipe sets one.
 const DEFAULT_SIZE: &str = "1Gi";

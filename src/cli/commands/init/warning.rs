@@ -1,8 +1,12 @@
 //! Defines the warnings of `kubesup init`.
 
-use super::image::ReadError;
+use kubesup_settings::Reconfigure;
+
 use super::placement::parent;
 use super::shell_line;
+use crate::commands::setup::flags::Flags;
+use crate::commands::setup::image::ReadError;
+use crate::commands::setup::reload::Reload;
 
 /// A way in which the project may differ from the user's intent.
 #[derive(Debug, thiserror::Error)]
@@ -87,4 +91,24 @@ pub(super) enum Warning {
          main file as FILE={0}"
     )]
     NoMainFile(String),
+}
+
+impl Warning {
+    /// Returns the warnings about the settings of a project with live files.
+    pub(super) fn for_reload(reload: &Reload, flags: &Flags, has_recipe: bool) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        match reload.method() {
+            Some(Reconfigure::Restart) if flags.reconfigure.is_some() => {
+                warnings.push(Warning::RestartsForFile);
+            }
+            Some(Reconfigure::Restart) | None => {}
+            Some(Reconfigure::None) => warnings.push(Warning::NoReloadForFile),
+            // The author of a recipe has already looked for a check.
+            Some(_) if reload.check.is_none() && flags.check.is_none() && !has_recipe => {
+                warnings.push(Warning::NoCheck);
+            }
+            Some(_) => {}
+        }
+        warnings
+    }
 }

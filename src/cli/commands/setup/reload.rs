@@ -3,38 +3,37 @@
 use kubesup_recipes::{EXIT_STATUS, Recipe};
 use kubesup_settings::{Reconfigure, RestartRules, command};
 
-use super::Warning;
-use super::arguments::{Arguments, NONE};
+use super::flags::{Flags, NONE};
 
 /// The settings that decide what happens to an edit.
 #[derive(Default)]
-pub(super) struct Reload {
-    pub(super) health_check: Option<String>,
-    pub(super) check: Option<String>,
-    pub(super) reconfigure: Option<String>,
+pub struct Reload {
+    pub health_check: Option<String>,
+    pub check: Option<String>,
+    pub reconfigure: Option<String>,
     /// The value of `reconfigure-confirm`, or [`EXIT_STATUS`].
     confirmation: Option<String>,
-    pub(super) error: Option<String>,
-    pub(super) restart_rules: Option<String>,
+    pub error: Option<String>,
+    pub restart_rules: Option<String>,
 }
 
 impl Reload {
     /// Returns the settings of the flags alone.
-    pub(super) fn from_flags(arguments: &Arguments) -> Reload {
-        let rules = &arguments.restart_if_changed;
+    pub fn from_flags(flags: &Flags) -> Reload {
+        let rules = &flags.restart_if_changed;
         Reload {
-            health_check: arguments.health_check.clone(),
-            check: arguments.check.clone().filter(|it| it != NONE),
-            reconfigure: arguments.reconfigure.clone(),
-            confirmation: arguments.reconfigure_confirm.clone(),
-            error: arguments.reconfigure_error.clone(),
+            health_check: flags.health_check.clone(),
+            check: flags.check.clone().filter(|it| it != NONE),
+            reconfigure: flags.reconfigure.clone(),
+            confirmation: flags.reconfigure_confirm.clone(),
+            error: flags.reconfigure_error.clone(),
             restart_rules: (!rules.is_empty()).then(|| rules.join("\n")),
         }
     }
 
     /// Returns the settings of the flags, and otherwise those of the recipe.
-    pub(super) fn new(arguments: &Arguments, recipe: Option<&Recipe>) -> Reload {
-        let mut reload = Reload::from_flags(arguments);
+    pub fn new(flags: &Flags, recipe: Option<&Recipe>, has_live_files: bool) -> Reload {
+        let mut reload = Reload::from_flags(flags);
         let Some(recipe) = recipe else {
             return reload;
         };
@@ -45,7 +44,7 @@ impl Reload {
         let has_own_method = match reload.method() {
             Some(given) => recipe.has_reload(&given),
             // Templates alone do not need the program's own watch, whose result kubesup cannot see.
-            None => recipe.reload() != Some(Reconfigure::None) || !arguments.files.is_empty(),
+            None => recipe.reload() != Some(Reconfigure::None) || has_live_files,
         };
         // Another method can have other messages, or none.
         if has_own_method {
@@ -68,7 +67,7 @@ impl Reload {
         // A program that watches its files would confirm the reload during the check.
         let forbids_check =
             reload.method() == Some(Reconfigure::None) && reload.confirmation.is_some();
-        if arguments.check.is_none() && !forbids_check {
+        if flags.check.is_none() && !forbids_check {
             let check = recipe.check.as_deref();
             fill(&mut reload.check, check.filter(|it| *it != NONE));
         }
@@ -76,30 +75,30 @@ impl Reload {
     }
 
     /// Returns the reload method, which a parser has already validated.
-    pub(super) fn method(&self) -> Option<Reconfigure> {
+    pub fn method(&self) -> Option<Reconfigure> {
         Reconfigure::parse(self.reconfigure.as_ref()?).ok()
     }
 
     /// Returns whether a running program gets an edit.
-    pub(super) fn reloads(&self) -> bool {
+    pub fn reloads(&self) -> bool {
         let method = self.reconfigure.as_deref();
         method.is_some_and(|method| method != "restart")
     }
 
     /// Returns the value of the `reconfigure-confirm` annotation.
-    pub(super) fn confirmation(&self) -> Option<&str> {
+    pub fn confirmation(&self) -> Option<&str> {
         self.confirmation.as_deref().filter(|it| *it != EXIT_STATUS)
     }
 
     /// Returns the value of each setting that has one.
-    pub(super) fn values(&self) -> impl Iterator<Item = &String> {
+    pub fn values(&self) -> impl Iterator<Item = &String> {
         let commands = [&self.health_check, &self.check, &self.reconfigure];
         let patterns = [&self.confirmation, &self.error, &self.restart_rules];
         commands.into_iter().chain(patterns).flatten()
     }
 
     /// Returns the commands of the check, the health check and the reload.
-    pub(super) fn commands(&self) -> Vec<Vec<String>> {
+    pub fn commands(&self) -> Vec<Vec<String>> {
         let prefixed = [&self.health_check, &self.reconfigure]
             .into_iter()
             .flatten();
@@ -111,9 +110,9 @@ impl Reload {
     }
 
     /// Returns a message for each setting that cannot work with the others.
-    pub(super) fn conflicts(&self, arguments: &Arguments) -> Vec<String> {
+    pub fn conflicts(&self, flags: &Flags, has_live_files: bool) -> Vec<String> {
         let mut problems = Vec::new();
-        let rules = &arguments.restart_if_changed;
+        let rules = &flags.restart_if_changed;
         if !rules.is_empty()
             && let Err(error) = RestartRules::parse(&rules.join("\n"))
         {
@@ -121,15 +120,15 @@ impl Reload {
                 "invalid --restart-if-changed, where each flag is one line: {error}"
             ));
         }
-        let is_asked_for = self.reconfigure.is_none() && !arguments.files.is_empty();
+        let is_asked_for = self.reconfigure.is_none() && has_live_files;
         if !self.reloads() && !is_asked_for {
             let has_rules = rules.iter().any(|rule| rule != NONE);
-            let flags = [
+            let used = [
                 ("--reconfigure-confirm", self.confirmation.is_some()),
                 ("--reconfigure-error", self.error.is_some()),
                 ("--restart-if-changed", has_rules),
             ];
-            let given = flags.into_iter().filter(|(_, is_given)| *is_given);
+            let given = used.into_iter().filter(|(_, is_given)| *is_given);
             problems.extend(given.map(|(flag, _)| {
                 format!("cannot use {flag}, because every edit restarts the program; omit it, or pass a reload to --reconfigure")
             }));
@@ -144,7 +143,7 @@ impl Reload {
     }
 
     /// Describes each flag that kubesup still needs to tell a good edit of a live file from a bad one.
-    pub(super) fn missing_flags(&self) -> Vec<&'static str> {
+    pub fn missing_flags(&self) -> Vec<&'static str> {
         let mut missing = Vec::new();
         if self.health_check.is_none() {
             missing.push(
@@ -176,23 +175,5 @@ impl Reload {
             );
         }
         missing
-    }
-
-    /// Returns the warnings about the settings of a project with live files.
-    pub(super) fn warnings(&self, arguments: &Arguments, has_recipe: bool) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        match self.method() {
-            Some(Reconfigure::Restart) if arguments.reconfigure.is_some() => {
-                warnings.push(Warning::RestartsForFile);
-            }
-            Some(Reconfigure::Restart) | None => {}
-            Some(Reconfigure::None) => warnings.push(Warning::NoReloadForFile),
-            // The author of a recipe has already looked for a check.
-            Some(_) if self.check.is_none() && arguments.check.is_none() && !has_recipe => {
-                warnings.push(Warning::NoCheck);
-            }
-            Some(_) => {}
-        }
-        warnings
     }
 }

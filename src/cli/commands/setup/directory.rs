@@ -8,7 +8,7 @@ use crate::StartError;
 
 /// Creates the files, given as relative paths with their content. Fails if a file exists, and then removes everything
 /// that it has created.
-pub(super) fn create(directory: &Path, files: &[(String, Vec<u8>)]) -> Result<(), StartError> {
+pub fn create(directory: &Path, files: &[(String, Vec<u8>)]) -> Result<(), StartError> {
     let mut created = Vec::new();
     for (path, content) in files {
         let path = directory.join(path);

@@ -21,9 +21,9 @@ const PULL_TIMEOUT: Duration = Duration::from_mins(10);
 /// The `config` object of the OCI image specification. Tools omit an unset field, or print it as empty or `null`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Config {
-    pub(super) entrypoint: Option<Vec<String>>,
-    pub(super) cmd: Option<Vec<String>>,
+pub struct Config {
+    pub entrypoint: Option<Vec<String>>,
+    pub cmd: Option<Vec<String>>,
     user: Option<String>,
     stop_signal: Option<String>,
     exposed_ports: Option<BTreeMap<String, Value>>,
@@ -31,25 +31,34 @@ pub(super) struct Config {
 }
 
 impl Config {
+    /// Returns the words of the entrypoint.
+    pub fn entrypoint(&self) -> &[String] {
+        match self.entrypoint.as_deref() {
+            // A Dockerfile can clear the entrypoint of its base image in this way.
+            Some([word]) if word.is_empty() => &[],
+            words => words.unwrap_or_default(),
+        }
+    }
+
     /// Returns `USER[:GROUP]`, as names or IDs.
-    pub(super) fn user(&self) -> &str {
+    pub fn user(&self) -> &str {
         match self.user.as_deref() {
             None | Some("") => "root",
             Some(user) => user,
         }
     }
 
-    pub(super) fn stop_signal(&self) -> Option<&str> {
+    pub fn stop_signal(&self) -> Option<&str> {
         self.stop_signal.as_deref().filter(|name| !name.is_empty())
     }
 
     /// Returns the declared ports, such as `80/tcp`.
-    pub(super) fn ports(&self) -> Vec<&str> {
+    pub fn ports(&self) -> Vec<&str> {
         keys(self.exposed_ports.as_ref())
     }
 
     /// Returns the paths of the declared volumes.
-    pub(super) fn volumes(&self) -> Vec<&str> {
+    pub fn volumes(&self) -> Vec<&str> {
         keys(self.volumes.as_ref())
     }
 }
@@ -60,9 +69,9 @@ fn keys(set: Option<&BTreeMap<String, Value>>) -> Vec<&str> {
 }
 
 /// An image that a tool has read.
-pub(super) struct Image {
-    pub(super) tool: &'static str,
-    pub(super) config: Config,
+pub struct Image {
+    pub tool: &'static str,
+    pub config: Config,
 }
 
 /// The reason why one tool did not provide the configuration.
@@ -84,7 +93,7 @@ enum ToolError {
 /// The last error of each tool.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot read image {reference} ({})", describe(.errors))]
-pub(super) struct ReadError {
+pub struct ReadError {
     reference: String,
     errors: BTreeMap<&'static str, ToolError>,
 }
@@ -97,7 +106,7 @@ fn describe(errors: &BTreeMap<&str, ToolError>) -> String {
 }
 
 /// Reads the image from local storage, or otherwise from its registry. Pulls it only as a last resort.
-pub(super) async fn read(reference: &str) -> Result<Image, ReadError> {
+pub async fn read(reference: &str) -> Result<Image, ReadError> {
     let qualified = qualify(reference);
     let url = format!("docker://{qualified}");
     let local = ["image", "inspect", reference];
