@@ -11,7 +11,7 @@ ports: [1883]
 storage: 1Gi
 disposable-volumes: [/mosquitto/log]
 # Otherwise, 2.1 does not read a password or ACL file through a symbolic link. Kubernetes and kubesup both use links.
-env: {MOSQUITTO_UNSAFE_ALLOW_SYMLINKS: "1"}
+env: &env {MOSQUITTO_UNSAFE_ALLOW_SYMLINKS: "1"}
 chart-command: [/docker-entrypoint.sh, mosquitto, -c, "{{file}}"]
 health-check: tcp://pod-ip:{{port}}
 check: sh check.sh {{file}}
@@ -66,6 +66,8 @@ scripts:
     load 'socket on path /dev/null/end-of-check'
 required-lines: |
   listener 1883
+adoption:
+  env: *env
 example: {image: "eclipse-mosquitto:2.0", file: mosquitto.conf}
 tested-version: 2.0.20
 reload-cost: Clients stay connected, unless the new files no longer admit them. Five reloads failed none of 14,000 requests.

@@ -38,6 +38,8 @@ required-lines: |
   cache_log /dev/null
   access_log stdio:/dev/stdout
   shutdown_lifetime 5 seconds
+adoption:
+  needs-command: true
 example: {image: ubuntu/squid, file: squid.conf}
 tested-version: "5.7"
 reload-cost: >-

@@ -67,6 +67,8 @@ required-lines: |
       health:
         rule: Path(`/healthz`)
         service: ping@internal
+adoption:
+  needs-command: true
 example: {image: traefik, file: dynamic.yml}
 tested-version: 3.7.1
 reload-cost: >-

@@ -3,6 +3,7 @@
 //! A recipe has the facts about one program that `kubesup init` would otherwise ask for. `init` turns it into ordinary
 //! manifests, so the supervisor knows no program. The crate performs no I/O.
 
+mod adoption;
 mod built_in;
 mod error;
 mod files;
@@ -15,6 +16,7 @@ mod reload;
 mod validate;
 pub mod workload;
 
+pub use adoption::{Adoption, Requirement, Setting};
 pub use built_in::{built_in, for_image, named};
 pub use error::RecipeError;
 pub use files::{Files, Place};

@@ -7,7 +7,7 @@ use kubesup_settings::Reconfigure;
 use serde::Deserialize;
 
 use crate::workload::{Ids, Kind, Port, Storage, Volume};
-use crate::{Files, Placeholders, RecipeError, image, reload, validate};
+use crate::{Adoption, Files, Placeholders, RecipeError, image, reload, validate};
 
 /// The facts about one program. A field with the name of a flag of `kubesup init` has that flag's syntax.
 ///
@@ -73,6 +73,8 @@ pub struct Recipe {
     pub scripts: BTreeMap<String, String>,
     /// The lines that the user's file needs.
     pub required_lines: Option<String>,
+    /// The needs of an existing workload, which keeps its own command, variables and files.
+    pub adoption: Adoption,
     /// The arguments of the command on the reference page.
     pub example: Option<Example>,
     /// The version of the program with which the tests run.
@@ -214,6 +216,7 @@ impl Recipe {
         for text in words.chain(maps).chain(&mut recipe.required_lines) {
             *text = values.expand(text);
         }
+        recipe.adoption.expand(values);
         recipe
     }
 

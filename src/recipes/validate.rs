@@ -1,5 +1,7 @@
 //! Validates the values of a recipe with the parsers that the supervisor uses.
 
+use std::collections::BTreeMap;
+
 use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::names::is_variable;
 use kubesup_settings::private::Audience;
@@ -21,6 +23,7 @@ pub(crate) fn problems(recipe: &Recipe) -> Vec<Problem> {
     problems.extend(names(recipe));
     problems.extend(commands(recipe));
     problems.extend(older_versions(recipe).map(|reason| ("older-versions", reason)));
+    problems.extend(adoption(recipe).into_iter().map(|it| ("adoption", it)));
     problems
 }
 
@@ -73,6 +76,39 @@ fn older_versions(recipe: &Recipe) -> Option<String> {
         ..Recipe::default()
     };
     settings(&rules_alone).pop().map(|(_, reason)| reason)
+}
+
+fn adoption(recipe: &Recipe) -> Vec<String> {
+    let (adoption, values) = (&recipe.adoption, recipe.typical_values());
+    let mut reasons: Vec<_> = invalid_variables(&adoption.env).collect();
+    if adoption.needs_command && recipe.command.is_empty() {
+        reasons.push("needs-command is true, but the recipe has no command".to_owned());
+    }
+    for (number, requirement) in (1..).zip(&adoption.requirements) {
+        let patterns = requirement.patterns().filter_map(|text| {
+            // A path would need escaping.
+            if text.contains("{{file}}") || text.contains("{{name}}") {
+                return Some("a pattern can contain only the placeholder {{port}}".to_owned());
+            }
+            unknown_placeholder(text)
+                .or_else(|| LinePattern::parse(&values.expand(text.trim_end())).err())
+        });
+        let mut found: Vec<_> = patterns.collect();
+        if requirement.patterns().next().is_none() {
+            found.push("expected a pattern under if or unless".to_owned());
+        }
+        if !requirement.message.contains("; ") {
+            found.push("expected a message in the format \"CAUSE; FIX\"".to_owned());
+        }
+        found.extend(unknown_placeholder(&requirement.message));
+        reasons.extend(found.iter().map(|it| format!("requirement {number}: {it}")));
+    }
+    reasons
+}
+
+fn invalid_variables(env: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
+    let names = env.keys().filter(|name| !is_variable(name));
+    names.map(|name| format!("invalid name {name:?}: expected letters, digits and underscores"))
 }
 
 fn unknown_placeholder(text: &str) -> Option<String> {
@@ -157,10 +193,7 @@ fn names(recipe: &Recipe) -> Vec<Problem> {
             problems.push(("files", reason));
         }
     }
-    for name in recipe.env.keys().filter(|name| !is_variable(name)) {
-        let reason = format!("invalid name {name:?}: expected letters, digits and underscores");
-        problems.push(("env", reason));
-    }
+    problems.extend(invalid_variables(&recipe.env).map(|reason| ("env", reason)));
     let is_valid = |name: &str| {
         let is_key_char = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         name.starts_with(|c: char| c.is_ascii_alphanumeric())
