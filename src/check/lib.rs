@@ -25,6 +25,7 @@ mod secrets;
 mod selector;
 mod settings;
 pub mod shell;
+pub mod size;
 mod startup;
 mod subject;
 mod target;
@@ -57,6 +58,7 @@ pub fn check(target: &Target<'_>) -> Vec<Finding> {
     findings.extend(recipe::findings(target));
     findings.extend(checksum::findings(target));
     findings.extend(hashed_name::findings(target));
+    findings.extend(size::findings(target));
     findings.extend(selector::findings(target));
     findings.extend(volumes::findings(target));
     findings.extend(secret_storage::named(target));

@@ -69,6 +69,9 @@ rules! {
      prefix or names an unknown container";
     NotEntrypoint "not-entrypoint" Warning "The Pod installs kubesup, but the container's command does not run it";
     UnlistedFile "unlisted-file" Warning "A project has a file in files/, config/ or hooks/ that its kustomization does not provide at that path";
+    ChangedFile "changed-file" Warning "kustomize cannot copy a file of a `configMapGenerator` unchanged, because of a special character";
+    RollbackSize "rollback-size" Error "The ConfigMaps of a canary rollout exceed the 1 MiB that the rollout state stores, so new Pods would start with a failed edit";
+    ApplySize "apply-size" Warning "A watched ConfigMap is too large for `kubectl apply`, which would apply the other objects without it";
     NoToken "no-token" Error "The container has no service account token that it can read, which kubesup needs to call the API server";
     ReadableToken "readable-token" Warning "A canary may run as root, and every user in its container or its fsGroup can read the token, so an unprivileged worker could choose the configuration of new Pods";
     HiddenToken "hidden-token" Warning "The service account has a Role for the program, but the program cannot read the token";

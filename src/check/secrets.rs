@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Secret;
+use kubesup_manifests::generator::without_hash;
 use kubesup_manifests::{MissingKey, Objects};
 use kubesup_render::template::undefined::UnknownValues;
 use kubesup_settings::keys::hint;
@@ -10,7 +11,6 @@ use kubesup_settings::{Key, ObjectKind, Settings};
 use kubesup_state::References;
 
 use crate::finding::Finding;
-use crate::hashed_name::without_hash;
 use crate::rule::Rule;
 use crate::target::Target;
 

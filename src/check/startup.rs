@@ -19,6 +19,7 @@ use kubesup_state::{
 
 use crate::files;
 use crate::finding::Finding;
+use crate::hashed_name;
 use crate::restart_loop;
 use crate::rule::Rule;
 use crate::secret_storage;
@@ -65,6 +66,11 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let secrets = ExternalSecrets::of(target.objects, target.settings, target.missing_keys);
     let mut findings = secrets.findings(target);
     for problem in &target.observed.problems {
+        if let Problem::ObjectMissing { object, name, .. } = problem
+            && hashed_name::explains_absence(target, object, name)
+        {
+            continue;
+        }
         findings.push(dependency(problem));
     }
     for warning in &target.observed.warnings {

@@ -13,6 +13,7 @@ use kubesup_settings::names::SERVICE_LABEL;
 use kubesup_state::References;
 use serde_json::Value;
 
+use super::generator::without_hash;
 use super::objects::Objects;
 
 /// The objects of the manifests, by namespace and name.
@@ -79,6 +80,17 @@ impl<'a> ObjectIndex<'a> {
         objects.stateful_sets = self.stateful_sets.select(&local);
         objects.config_maps = self.config_maps.select(&local);
         objects.secrets = self.secrets.select(&local);
+        // `kubesup check` explains that such an object has the wrong name.
+        let watched: Vec<Name<'_>> = references
+            .iter()
+            .flat_map(|(.., object)| [None, Some(namespace)].map(|it| (it, object.name.as_str())))
+            .collect();
+        objects
+            .config_maps
+            .extend(self.config_maps.hashed(&watched, &local));
+        objects
+            .secrets
+            .extend(self.secrets.hashed(&watched, &local));
         objects.accounts = self.accounts.select(&local);
         objects.services = self.services.select(&all);
         objects.slices = self.slices.select(&all);
@@ -124,18 +136,26 @@ fn push_strings<'a>(value: &'a Value, strings: &mut Vec<&'a str>) {
 struct Index<'a, K> {
     objects: &'a [K],
     positions: BTreeMap<Name<'a>, Vec<usize>>,
+    /// The position of an object with a generator's hash, by the rest of its name.
+    hashed: BTreeMap<Name<'a>, usize>,
 }
 
 impl<'a, K: Metadata<Ty = ObjectMeta> + Clone> Index<'a, K> {
     fn new(objects: &'a [K], name: impl Fn(&'a ObjectMeta) -> Option<&'a String>) -> Self {
         let mut positions: BTreeMap<Name<'a>, Vec<usize>> = BTreeMap::new();
+        let mut hashed = BTreeMap::new();
         for (position, metadata) in objects.iter().map(K::metadata).enumerate() {
             if let Some(name) = name(metadata) {
                 let key = (metadata.namespace.as_deref(), name.as_str());
                 positions.entry(key).or_default().push(position);
+                hashed.extend(without_hash(name).map(|rest| ((key.0, rest), position)));
             }
         }
-        Index { objects, positions }
+        Index {
+            objects,
+            positions,
+            hashed,
+        }
     }
 
     /// Returns the objects with these names, in the order of the manifests.
@@ -144,6 +164,19 @@ impl<'a, K: Metadata<Ty = ObjectMeta> + Clone> Index<'a, K> {
         let positions: BTreeSet<usize> = found.flatten().copied().collect();
         let objects = positions.into_iter().filter_map(|it| self.objects.get(it));
         objects.cloned().collect()
+    }
+
+    /// Returns the objects whose names are one of `names` with a generator's hash, except for those in `selected`.
+    fn hashed(&self, names: &[Name<'_>], selected: &[Name<'_>]) -> Vec<K> {
+        let positions: BTreeSet<_> = names.iter().filter_map(|it| self.hashed.get(it)).collect();
+        let is_new = |object: &&K| {
+            let ObjectMeta {
+                namespace, name, ..
+            } = object.metadata();
+            !selected.contains(&(namespace.as_deref(), name.as_deref().unwrap_or_default()))
+        };
+        let objects = positions.into_iter().filter_map(|it| self.objects.get(*it));
+        objects.filter(is_new).cloned().collect()
     }
 }
 

@@ -10,12 +10,15 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::size_limit::read_limited;
-use super::yaml;
+use super::{generator, yaml};
 
 /// The timeout for `kubectl kustomize` when you pass `-k`.
 ///
 /// A kustomization can fetch remote resources, which must not block startup indefinitely.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The number of rejected files that the one-line error of a failed build names.
+const MAX_NAMED_FILES: usize = 3;
 
 /// The kustomization file names that kubectl recognizes.
 const FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
@@ -32,23 +35,31 @@ pub(super) fn is_kustomization(path: &Path) -> bool {
 ///
 /// The build must have succeeded, which rules out a cycle.
 pub fn projects(kustomization: &Path) -> Vec<PathBuf> {
-    match kustomization.parent() {
-        Some(directory) if is_kustomization(kustomization) => projects_in(directory),
-        _ => Vec::new(),
-    }
+    directory(kustomization).map_or_default(projects_in)
 }
 
-fn projects_in(directory: &Path) -> Vec<PathBuf> {
-    fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
-        let list = value.get(field).and_then(Value::as_array);
-        list.map_or_default(Vec::as_slice)
-    }
-    let read = |file: &&str| {
+/// Returns the directory of a kustomization file, or `None` for another kind of path.
+pub(super) fn directory(path: &Path) -> Option<&Path> {
+    path.parent().filter(|_| is_kustomization(path))
+}
+
+/// Returns the fields of the kustomization in a directory, or `None` if it has no valid one.
+pub(super) fn read(directory: &Path) -> Option<Value> {
+    FILES.iter().find_map(|file| {
         yaml::read(&std::fs::read(directory.join(file)).ok()?)
             .ok()?
             .pop()
-    };
-    let Some(kustomization) = FILES.iter().find_map(read) else {
+    })
+}
+
+/// Returns the items of a field, if it is a list.
+pub(super) fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
+    let list = value.get(field).and_then(Value::as_array);
+    list.map_or_default(Vec::as_slice)
+}
+
+fn projects_in(directory: &Path) -> Vec<PathBuf> {
+    let Some(kustomization) = read(directory) else {
         return Vec::new();
     };
     let has_package = list(&kustomization, "configMapGenerator")
@@ -98,10 +109,15 @@ pub(super) fn build(kustomization: &Path) -> io::Result<Vec<u8>> {
     }
     let status = kubectl.wait();
     let output = output?;
-    match status? {
-        status if status.success() => Ok(output),
-        status => Err(io::Error::other(format!(
-            "kubectl kustomize failed with {status}; see its output above"
-        ))),
+    let status = status?;
+    if status.success() {
+        return Ok(output);
     }
+    // kustomize names neither such a file nor the cause.
+    let files = generator::rejected_files(kustomization);
+    let mut parts = vec![format!(
+        "kubectl kustomize failed with {status}; see its output above"
+    )];
+    parts.extend(files.iter().take(MAX_NAMED_FILES).map(ToString::to_string));
+    Err(io::Error::other(parts.join("; ")))
 }

@@ -5,6 +5,7 @@ mod deserialize;
 mod environment;
 mod error;
 pub mod files;
+pub mod generator;
 mod index;
 mod kinds;
 mod kustomize;

@@ -5,6 +5,7 @@ mod formats;
 mod package;
 mod protection;
 mod secrets;
+mod size;
 mod values;
 mod workloads;
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use kubesup_check::{
     CheckedContainer, Completeness, ExternalSecrets, Finding, Report, Rule, Severity, Target,
 };
+use kubesup_manifests::generator::{self, DefectiveFile};
 use kubesup_manifests::{LoadError, ManifestError, ObjectIndex};
 use kubesup_render::package::{Package, overlay};
 use kubesup_settings::ignored_files::is_ignored_file;
@@ -36,6 +37,14 @@ pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
             Vec::new()
         }
     };
+    for path in paths {
+        let files = if errors.is_empty() {
+            generator::altered_files(path, &objects.config_maps)
+        } else {
+            generator::ambiguous_files(path)
+        };
+        findings.extend(files.iter().map(changed_file));
+    }
     findings.extend(objects.strict_errors.iter().map(strict_error));
     for notice in &objects.notices {
         findings.push(Finding::new(Rule::NotChecked, notice));
@@ -185,6 +194,10 @@ fn read_package(
         package.command = Some(command);
     }
     Some(Arc::new(package))
+}
+
+fn changed_file(file: &DefectiveFile) -> Finding {
+    Finding::new(Rule::ChangedFile, file.to_string()).in_file(file.path.display().to_string())
 }
 
 fn load_error(error: &LoadError) -> Finding {
