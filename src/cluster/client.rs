@@ -18,7 +18,7 @@ use kube::client::Body;
 use kube::client::ConfigExt as _;
 use kube::client::middleware::{AuthLayer, ExtraHeadersLayer};
 use kube::client::retry::RetryPolicy;
-use kube::config::{Kubeconfig, KubeconfigError};
+use kube::config::{ExecInteractiveMode, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -146,6 +146,13 @@ impl Access {
     pub fn use_token(&mut self, reader: TokenReader) {
         self.config.auth_info.token_file = None;
         self.token = Some(reader);
+    }
+
+    /// Denies a credential plugin the use of stdin and stderr.
+    pub(super) fn forbid_prompts(&mut self) {
+        if let Some(plugin) = &mut self.config.auth_info.exec {
+            plugin.interactive_mode = Some(ExecInteractiveMode::Never);
+        }
     }
 
     /// Returns the namespace of the kubeconfig context, or `default` for in-cluster access.

@@ -20,6 +20,7 @@ pub mod freshness;
 pub mod identity;
 pub mod lease;
 pub mod lease_task;
+pub mod lookup;
 #[cfg(test)]
 mod mock_server;
 mod other_groups;

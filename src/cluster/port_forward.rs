@@ -157,7 +157,10 @@ fn resolve_target(
 }
 
 /// Finds kubeconfig files like kubectl. `KUBECONFIG` is a list that may include missing files.
-fn files(options: &KubeconfigOptions, environment: &BTreeMap<String, String>) -> Vec<PathBuf> {
+pub(super) fn files(
+    options: &KubeconfigOptions,
+    environment: &BTreeMap<String, String>,
+) -> Vec<PathBuf> {
     if let Some(file) = &options.kubeconfig {
         return vec![file.clone()];
     }

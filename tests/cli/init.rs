@@ -2,6 +2,8 @@
 #![expect(clippy::disallowed_methods, reason = "bash is a child of the test")]
 
 mod components;
+mod content;
+mod existing;
 mod file;
 mod image;
 mod kind;
@@ -24,12 +26,14 @@ use crate::support::package::TestDir;
 /// Defines the command `kubesup`. `init` finds only the programs in `tools/`, so it contacts no registry.
 const KUBESUP: &str = r#"tools=$PWD/tools; kubesup() { if [ "$1" = init ]; then PATH=$tools "$0" "$@"; else "$0" "$@"; fi; }"#;
 
-/// Runs a script in the directory, and returns its exit status with both output streams.
+/// Runs a script in the directory, and returns its exit status with both output streams. The kubeconfig is the file
+/// `kubeconfig` in that directory.
 fn bash(dir: &TestDir, script: &str) -> (i32, String) {
     let output = Command::new("bash")
         .args(["-ec", &format!("exec 2>&1; {KUBESUP}; {script}")])
         .arg(binary())
         .current_dir(dir.path())
+        .env("KUBECONFIG", dir.path().join("kubeconfig"))
         .env_remove("XDG_RUNTIME_DIR")
         .output()
         .expect("bash");

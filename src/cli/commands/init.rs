@@ -3,6 +3,7 @@
 mod arguments;
 mod container;
 mod context;
+mod existing;
 mod files;
 mod placement;
 mod plan;
@@ -23,10 +24,10 @@ use warning::Warning;
 use super::failure::print_error;
 use super::inspect::print;
 use super::rbac;
-use super::setup::image::{self, Image};
+use super::setup::image::{self, Image, Pull, ReadError};
 use super::setup::{directory, templates::render};
 use super::suggest::line as shell_line;
-use crate::StartError;
+use crate::{ProcessEnv, StartError};
 
 /// Returns the path and the Handlebars template of a file in `init/starter`. [`context::context`] defines its values.
 macro_rules! starter {
@@ -70,15 +71,20 @@ pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
         }
     };
 
-    let image = image::read(&arguments.image).await;
-    if let Ok(image) = &image {
+    let environment = ProcessEnv::read().environment;
+    let ((), image) = tokio::try_join!(
+        existing::ensure_unused(&arguments, &name, kind, &environment),
+        async { Ok(read_image(&arguments, kind).await) },
+    )?;
+    let (image, unreadable) = image.map_or_else(|error| (None, Some(error)), |it| (it, None));
+    if let Some(image) = &image {
         print(&describe(&arguments.image, image))?;
     }
-    let config = image.as_ref().ok().map(|image| &image.config);
+    let config = image.as_ref().map(|image| &image.config);
     let has_command = !arguments.program.command.is_empty()
         || (!files.is_empty() && recipe.as_ref().is_some_and(|it| !it.command.is_empty()));
     let plan = Plan::new(&arguments, name, recipe.as_ref(), files, config);
-    if let (Err(error), false) = (&image, has_command) {
+    if let (Some(error), false) = (&unreadable, has_command) {
         let mut problems = vec![format!(
             "{error}; make the image available to one of these tools, or pass its entrypoint and command after --, \
              with --user, --port and --stop-signal"
@@ -104,11 +110,27 @@ pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
         print(&describe_recipe(&plan))?;
     }
     print(&render(include_str!("init/next-steps.txt"), &context)?)?;
-    let unreadable = image.err().map(Warning::UnreadableImage);
+    let unreadable = unreadable.and_then(|error| match kind {
+        _ if !arguments.describe_program() => Some(Warning::UnreadableImage(error)),
+        // The plan has its own warning about the claims.
+        Kind::StatefulSet => None,
+        Kind::Deployment | Kind::DaemonSet => Some(Warning::UnreadableVolumes(error)),
+    });
     for warning in unreadable.iter().chain(&plan.warnings).chain(&misplaced) {
         print_error(&format!("warning: {warning}"));
     }
     Ok(0)
+}
+
+/// Reads the image, unless the flags give every fact about it.
+async fn read_image(arguments: &Arguments, kind: Kind) -> Result<Option<Image>, ReadError> {
+    let pull = match (arguments.describe_program(), arguments.describe_volumes()) {
+        (true, true) => return Ok(None),
+        // Only a StatefulSet gets a claim for each of the image's volumes.
+        (true, false) if kind != Kind::StatefulSet => Pull::Never,
+        _ => Pull::IfNeeded,
+    };
+    image::read(&arguments.image, pull).await.map(Some)
 }
 
 /// Returns the path and the content of each file of the project.

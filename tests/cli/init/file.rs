@@ -9,7 +9,7 @@ use crate::support::image_tool::with_image;
 use crate::support::package::TestDir;
 
 /// The flags that `--file` needs.
-const RELOAD: &str = "--health-check exec:true --check 'cat app.conf' --reconfigure exec:true \
+pub const RELOAD: &str = "--health-check exec:true --check 'cat app.conf' --reconfigure exec:true \
     --reconfigure-confirm exit-status --restart-if-changed none";
 
 /// Creates the project `web`, whose program prints a file and an included file.

@@ -344,6 +344,46 @@ fn pulls_image_if_no_tool_has_it() {
 }
 
 #[test]
+fn empty_configuration_of_docker_is_not_root_image() {
+    for config in ["{}", "null", r#"{"User": "", "Tty": false, "Env": null}"#] {
+        let dir = TestDir::new();
+        install(
+            &dir,
+            "docker",
+            &format!(r#"echo '[{{"Config": {config}}}]'"#),
+        );
+        let project = Project::create_in(dir, "-- app");
+        project.assert_warnings(&["docker: the local image has no configuration"]);
+        assert!(project.output.contains("running docker pull"));
+        assert!(project.output.contains("may start as root"));
+    }
+}
+
+#[test]
+fn pulls_only_for_fact_that_flags_lack() {
+    let facts = "--user 1000 --port 80 --stop-signal TERM";
+    for (flags, calls, warning) in [
+        ("--storage none", "", None),
+        ("--kind statefulset --volume /data", "", None),
+        ("", "image\n", Some("its volumes are unknown")),
+        (
+            "--kind statefulset",
+            "image\npull\n",
+            Some("has no volume claim"),
+        ),
+    ] {
+        let dir = TestDir::new();
+        install(&dir, "docker", "echo $1 >>calls; exit 1");
+        let script = format!("touch calls; kubesup init web --image app {facts} {flags} -- app");
+        let (code, output) = bash(&dir, &script);
+        assert_eq!(code, 0, "{output}");
+        assert_eq!(bash(&dir, "cat calls").1, calls, "{flags}");
+        assert_eq!(output.matches("warning:").count(), warning.iter().len());
+        assert!(warning.is_none_or(|it| output.contains(it)), "{output}");
+    }
+}
+
+#[test]
 fn unreadable_image_needs_command() {
     let dir = TestDir::new();
     install(&dir, "skopeo", "echo access denied >&2; exit 1");

@@ -21,7 +21,8 @@ the defaults of the other flags. Without one, --file needs --health-check, --rec
 --reconfigure-confirm and --restart-if-changed.
 
 kubesup reads the image's entrypoint, command, user, ports, volumes and stop signal with docker,
-podman, skopeo or crane, and pulls the image if necessary. With COMMAND, it needs none of them.
+podman, skopeo or crane, and pulls the image if the flags leave a fact open. With COMMAND, it needs
+none of them. If the kubeconfig's namespace already uses NAME, it writes nothing.
 
 kubesup writes each FILE to its relative path in /kubesup/svc/NAME/files/, or in config/ for a
 template, and provides it at PATH. COMMAND, the checks and the reload can name the file as FILE or
@@ -89,6 +90,20 @@ impl Arguments {
     /// Returns whether the project has templates, values and hooks. A project with only `--file` needs none of them.
     pub(super) fn has_package(&self) -> bool {
         self.files.is_empty() || !self.templates.is_empty()
+    }
+
+    /// Returns whether the flags give the image's command, user, ports and stop signal.
+    pub(super) fn describe_program(&self) -> bool {
+        let program = &self.program;
+        !program.command.is_empty()
+            && program.user.is_some()
+            && program.stop_signal.is_some()
+            && !self.ports.is_empty()
+    }
+
+    /// Returns whether the flags decide which directories get a volume claim.
+    pub(super) fn describe_volumes(&self) -> bool {
+        self.storage == Some(Storage::None) || !self.volumes.is_empty()
     }
 
     /// Returns a message for each invalid combination of flags.

@@ -5,13 +5,14 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Component, Path, PathBuf};
 
+use kubesup_check::size;
+use kubesup_manifests::generator::Defect;
 use kubesup_render::template::escape;
 use kubesup_settings::Link;
 use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::names::is_word;
 use kubesup_settings::paths::SERVICES;
 use serde::Serialize;
-use serde_json::json;
 
 /// The maximum size of the files of one directory as JSON, in bytes.
 ///
@@ -97,15 +98,7 @@ impl ConfigFile {
 
     /// Returns the size as JSON from kubectl, in bytes.
     fn size(&self) -> usize {
-        match str::from_utf8(&self.content) {
-            // kubectl uses six bytes for each of `<`, `>` and `&`.
-            Ok(text) => {
-                json!([self.path, text]).to_string().len()
-                    + 5 * text.matches(['<', '>', '&']).count()
-            }
-            // A binary file is encoded as Base64.
-            Err(_) => json!([self.path, ""]).to_string().len() + 4 * self.content.len().div_ceil(3),
-        }
+        size::entry_bytes(&self.path, &self.content)
     }
 }
 
@@ -139,6 +132,8 @@ pub(super) enum FileError {
     Overlap,
     #[error("it is not UTF-8 text, so it cannot be a template; pass it with --file instead")]
     Binary,
+    #[error("{0}")]
+    Content(Defect),
     #[error(
         "as JSON, the files in its directory exceed kubectl apply's limit of {MAX_BYTES} bytes; remove their comments, \
          as with grep -v '^ *#' FILE, or move some files to a subdirectory, or put large files in the image"
@@ -207,6 +202,9 @@ fn read_one(
             escape(str::from_utf8(&bytes).map_err(|_| FileError::Binary)?).into_bytes()
         }
     };
+    if let Some(defect) = Defect::find(&content) {
+        return Err(FileError::Content(defect));
+    }
     let file = ConfigFile {
         delivery,
         path,

@@ -17,6 +17,11 @@ pub(super) enum Warning {
     )]
     UnreadableImage(ReadError),
     #[error(
+        "{0}, so its volumes are unknown; pass --storage none if the program's data is disposable, or otherwise --kind \
+         statefulset with --volume for each directory whose data must outlive a container"
+    )]
+    UnreadableVolumes(ReadError),
+    #[error(
         "the image's volumes are unknown, so the StatefulSet has no volume claim; pass --volume for each directory \
          whose data must outlive a container, or --storage none"
     )]

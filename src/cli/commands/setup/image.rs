@@ -86,6 +86,9 @@ enum ToolError {
     /// The last line of the tool's error output.
     #[error("{0}")]
     Failed(String),
+    /// Docker's containerd image store prints this for an index whose image it has not downloaded.
+    #[error("the local image has no configuration")]
+    Empty,
     #[error("unexpected output: {0}")]
     Output(#[from] serde_json::Error),
 }
@@ -105,8 +108,17 @@ fn describe(errors: &BTreeMap<&str, ToolError>) -> String {
     lines.collect::<Vec<_>>().join("; ")
 }
 
-/// Reads the image from local storage, or otherwise from its registry. Pulls it only as a last resort.
-pub async fn read(reference: &str) -> Result<Image, ReadError> {
+/// Whether [`read`] may download the image's layers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pull {
+    /// Pull the image if no tool can read it otherwise.
+    IfNeeded,
+    /// Only inspect the image.
+    Never,
+}
+
+/// Reads the image from local storage, or otherwise from its registry.
+pub async fn read(reference: &str, pull: Pull) -> Result<Image, ReadError> {
     let qualified = qualify(reference);
     let url = format!("docker://{qualified}");
     let local = ["image", "inspect", reference];
@@ -127,7 +139,11 @@ pub async fn read(reference: &str) -> Result<Image, ReadError> {
         };
     }
     for tool in ["docker", "podman"] {
-        if !matches!(errors.get(tool), Some(ToolError::Failed(_))) {
+        let lacks_image = matches!(
+            errors.get(tool),
+            Some(ToolError::Failed(_) | ToolError::Empty)
+        );
+        if pull == Pull::Never || !lacks_image {
             continue;
         }
         print_error(&format!("running {tool} pull {qualified}"));
@@ -163,9 +179,25 @@ fn qualify(reference: &str) -> String {
 async fn inspect(tool: &'static str, arguments: &[&str]) -> Result<Image, ToolError> {
     let output: Value = serde_json::from_slice(&run(tool, arguments, INSPECT_TIMEOUT).await?)?;
     // docker and podman print a list of images. The other tools print the OCI document.
-    let config = output.pointer("/0/Config").or(output.get("config"));
+    let config = match output.pointer("/0/Config") {
+        // Its missing user would otherwise mean root.
+        Some(config) if is_unset(config) => return Err(ToolError::Empty),
+        config => config.or(output.get("config")),
+    };
     let config = Config::deserialize(config.unwrap_or(&Value::Null))?;
     Ok(Image { tool, config })
+}
+
+/// Returns whether a value has only Go's zero values.
+fn is_unset(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Bool(value) => !value,
+        Value::Number(number) => number.as_u64() == Some(0),
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.values().all(is_unset),
+    }
 }
 
 /// Runs a tool, and returns its standard output.
