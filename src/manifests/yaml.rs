@@ -1,7 +1,14 @@
-//! Parses the YAML or JSON documents of a file into the values that kubectl would send.
+//! Parses the YAML or JSON documents of a file into the values that kubectl would send, and writes them back.
 //!
 //! serde-saphyr parses the YAML, and `ambiguity` first rejects the input that kubectl would read differently.
 //! `tests/library/kubectl.rs` compares the results with those of kubectl.
+
+mod diff;
+mod edit;
+mod editor;
+mod scalar;
+mod style;
+mod tree;
 
 use std::borrow::Cow;
 use std::{mem, slice};
@@ -9,6 +16,8 @@ use std::{mem, slice};
 use serde_json::{Map, Value};
 use serde_saphyr::{MergeKeyPolicy, MessageFormatter as _, Options, UserMessageFormatter};
 
+pub use self::edit::edit;
+pub use self::scalar::{block, scalar};
 use super::ambiguity::{self, Ambiguity, MERGE_KEY};
 
 /// The maximum nesting depth of lists and maps in a YAML document.
@@ -21,7 +30,7 @@ const MAX_DEPTH: usize = 100;
 /// Without aliases, a file has at most about two events for each byte. At the limit, the file is invalid.
 const ALIAS_ALLOWANCE: usize = 256 * 1024;
 
-/// The reason why a file cannot be parsed. The message never contains a value, which may belong to a Secret.
+/// The reason why a file cannot be parsed or edited. The message never contains a value, which may belong to a Secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SyntaxError {
     /// The file is not UTF-8.
@@ -38,6 +47,9 @@ pub enum SyntaxError {
     /// The value of a merge key has an invalid type.
     #[error("invalid value for the key <<: expected a map or a list of maps")]
     Merge,
+    /// The edited text would not read back as the requested values.
+    #[error("cannot write the changed values as YAML; edit the file manually")]
+    Unwritable,
     /// The YAML library rejected the input.
     #[error("{}", describe(.0))]
     Yaml(Box<serde_saphyr::Error>),
@@ -47,7 +59,7 @@ impl SyntaxError {
     /// Returns the 1-based line number, if known.
     pub fn line(&self) -> Option<usize> {
         match self {
-            SyntaxError::Encoding | SyntaxError::Merge => None,
+            SyntaxError::Encoding | SyntaxError::Merge | SyntaxError::Unwritable => None,
             SyntaxError::Ambiguous { line, .. } => Some(*line),
             SyntaxError::Yaml(error) => error.location()?.line().try_into().ok(),
         }
