@@ -1,5 +1,8 @@
 //! Finds checksum annotations that replace the Pods after an edit that kubesup would apply in place.
 
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::PodSpec;
 use kubesup_settings::{Hook, ObjectKind};
 
 use crate::finding::Finding;
@@ -36,10 +39,38 @@ pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
             .with_key(name)
             .with_suggestion(&SUGGESTION)
     };
-    let names = metadata.annotations.iter().flatten().map(|(name, _)| name);
+    let (Some(annotations), Some(spec)) = (&metadata.annotations, &target.subject.pod.spec) else {
+        return Vec::new();
+    };
+    let live: Vec<_> = config_maps.iter().map(String::as_str).collect();
+    let names = checksums(annotations, spec, &live);
+    names.into_iter().map(finding).collect()
+}
+
+/// Returns the names of a Pod's annotations that can be a checksum of the `live` ConfigMaps.
+///
+/// An annotation such as `checksum/scripts` belongs to another ConfigMap if only that, or its volume, has such a name.
+pub fn checksums<'a>(
+    annotations: &'a BTreeMap<String, String>,
+    spec: &PodSpec,
+    live: &[&str],
+) -> Vec<&'a String> {
+    let volumes = spec.volumes.iter().flatten();
+    let (own, others): (Vec<_>, Vec<_>) = volumes
+        .filter_map(|it| Some([it.config_map.as_ref()?.name.as_str(), &it.name]))
+        .partition(|[name, _]| live.contains(name));
+    let own = [own.as_flattened(), live].concat();
+    let is_foreign = |annotation: &str| {
+        let subject = annotation.rsplit('/').next().unwrap_or(annotation);
+        let subject = subject
+            .trim_start_matches("configmap-")
+            .trim_end_matches("-configmap");
+        let has_subject = |name: &&str| name.contains(subject);
+        others.iter().flatten().any(has_subject) && !own.iter().any(has_subject)
+    };
+    let names = annotations.keys();
     names
-        .filter(|name| is_checksum(name))
-        .map(finding)
+        .filter(|it| is_checksum(it) && !is_foreign(it))
         .collect()
 }
 

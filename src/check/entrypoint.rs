@@ -23,7 +23,7 @@ const COMMANDS: [&str; 9] = [
 
 impl Entrypoint {
     /// Classifies a container. `may_be_in_image` is true if the Pod suggests that an image's entrypoint is kubesup.
-    pub(super) fn from_container(container: &Container, may_be_in_image: bool) -> Entrypoint {
+    pub fn from_container(container: &Container, may_be_in_image: bool) -> Entrypoint {
         let command = container.command.as_deref().unwrap_or_default();
         let args = container.args.as_deref().unwrap_or_default();
         let environment: BTreeMap<&str, &str> = container
@@ -62,7 +62,7 @@ impl Entrypoint {
     }
 
     /// Returns whether the entrypoint is `kubesup run`.
-    pub(super) fn is_supervisor(&self) -> bool {
+    pub fn is_supervisor(&self) -> bool {
         self.subcommand() == Some("run")
     }
 

@@ -35,6 +35,7 @@ mod volumes;
 mod workload_role;
 
 pub use annotations::misplaced_settings;
+pub use checksum::checksums;
 pub use entrypoint::Entrypoint;
 pub use finding::Finding;
 pub use manifests::Manifests;

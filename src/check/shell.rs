@@ -37,6 +37,26 @@ pub fn keeps_signals(command: &[String]) -> bool {
     !ends_with_exec && !steps.iter().any(|step| step.name == "trap")
 }
 
+/// Returns the words of the steps that precede the program in a shell script, and the words of the program. Without a
+/// script, all words are the program's. Quotes only separate words, which suffices to find a path.
+pub fn split_at_program(command: &[String]) -> (Vec<String>, Vec<String>) {
+    let Some((script, rest)) =
+        script_index(command).and_then(|index| command.get(index..)?.split_first())
+    else {
+        return (Vec::new(), command.to_vec());
+    };
+    let words = |text: &str| -> Vec<String> {
+        let words = text.split(|c: char| c.is_whitespace() || "'\"\\;&|<>()`".contains(c));
+        words
+            .filter(|it| !it.is_empty() && *it != "exec")
+            .map(str::to_owned)
+            .collect()
+    };
+    let start = steps(script).last().map_or(0, |step| step.start);
+    let (before, program) = script.split_at(start);
+    (words(before), [words(program), rest.to_vec()].concat())
+}
+
 /// Returns the position of the script. The shell can follow a wrapper, such as an image's entrypoint.
 fn script_index(command: &[String]) -> Option<usize> {
     let is_shell = |word: &String| SHELLS.contains(&word.rsplit('/').next().unwrap_or(word));
@@ -64,6 +84,8 @@ fn script_index(command: &[String]) -> Option<usize> {
 struct Step<'a> {
     /// The first word.
     name: &'a str,
+    /// The position in the script, in bytes.
+    start: usize,
     /// Whether the command runs in a pipeline, in the background or in parentheses.
     is_subshell: bool,
 }
@@ -95,7 +117,11 @@ fn steps(script: &str) -> Vec<Step<'_>> {
                 {
                     let is_subshell =
                         follows_pipe || is_pipe || is_background || name.starts_with('(');
-                    steps.push(Step { name, is_subshell });
+                    steps.push(Step {
+                        name,
+                        start,
+                        is_subshell,
+                    });
                 }
                 start = index + 1 + usize::from(is_doubled);
                 follows_pipe = is_pipe;

@@ -1,5 +1,6 @@
 //! Parses the command line, generates help, and collects all usage errors.
 
+pub mod adopt;
 pub mod check;
 pub mod config;
 mod container;
@@ -58,6 +59,8 @@ pub enum Invocation {
 /// A command that works on a user's machine.
 #[derive(Debug)]
 pub enum Command {
+    /// Add kubesup to existing manifests.
+    Adopt(Box<adopt::Arguments>),
     /// Write a new project.
     Init(Box<init::Arguments>),
     /// List the recipes, or print one for a chart.
@@ -86,6 +89,7 @@ impl Command {
         let env = ProcessEnv::read();
         env.start_log(log::WriteMode::Direct)?;
         match self {
+            Command::Adopt(arguments) => block_on(adopt::adopt(*arguments)),
             Command::Init(arguments) => block_on(init::init(*arguments)),
             Command::Recipes(arguments) => recipes::recipes(&arguments).map(|()| 0),
             Command::Copy(arguments) => copy::copy(&arguments).map(|()| 0),
@@ -120,6 +124,8 @@ Examples:
 #[derive(Parser)]
 #[command(name = "kubesup", version, after_help = HELP)]
 enum Cli {
+    /// Add kubesup to the workloads of a kustomization or of plain manifests
+    Adopt(Box<adopt::Arguments>),
     /// Write a project that runs a program and its configuration files on Kubernetes
     Init(Box<init::Arguments>),
     /// List the programs that init knows, or print the settings of one for a chart
@@ -172,6 +178,7 @@ impl Cli {
                 Invocation::Client(Command::Render(Box::new(flags.into_arguments(matches)?)))
             }
             Cli::Config(flags) => Invocation::Client(flags.into_command(matches)),
+            Cli::Adopt(arguments) => Invocation::Client(Command::Adopt(arguments)),
             Cli::Init(arguments) => Invocation::Client(Command::Init(arguments)),
             Cli::Recipes(arguments) => Invocation::Client(Command::Recipes(arguments)),
             Cli::Install(flags) => Invocation::Install(flags.directory),

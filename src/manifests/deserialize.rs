@@ -23,6 +23,11 @@ pub struct FieldError {
     pub reason: String,
 }
 
+/// Deserializes an object or a part of one, and ignores unknown fields.
+pub fn decode<K: DeserializeOwned>(value: &Value) -> Result<K, FieldError> {
+    read(value, &mut Vec::new())
+}
+
 /// Deserializes an object, and appends unknown fields to `unknown`.
 pub(super) fn read<K: DeserializeOwned>(
     value: &Value,

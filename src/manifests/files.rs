@@ -79,15 +79,26 @@ pub struct Files {
 }
 
 /// The content of a manifest file.
-pub(super) struct ManifestFile {
+pub struct ManifestFile {
     /// The name used in messages.
     pub name: String,
+    /// The content.
     pub bytes: Arc<[u8]>,
     /// Whether the file was found in a directory instead of being named explicitly.
     pub is_discovered: bool,
 }
 
 impl Files {
+    /// Returns an input that consists of this text.
+    pub fn of_text(text: &str) -> Files {
+        const NAME: &str = "the input";
+        Files {
+            paths: vec![NAME.into()],
+            depth: Depth::Flat,
+            piped: Piped::of(NAME, text.as_bytes()),
+        }
+    }
+
     /// Returns whether all paths exist.
     pub fn all_exist(&self) -> bool {
         let exists = |path: &PathBuf| self.piped.0.contains_key(path) || path.exists();
@@ -101,7 +112,7 @@ impl Files {
     }
 
     /// Reads all files, and returns their content and any errors.
-    pub(super) fn read(&self) -> (Vec<ManifestFile>, Vec<LoadError>) {
+    pub fn read(&self) -> (Vec<ManifestFile>, Vec<LoadError>) {
         let (mut contents, mut errors) = (Vec::new(), Vec::new());
         let mut remaining = MAX_BYTES;
         let mut read_file = |path: &Path, is_discovered: bool| -> Result<(), LoadError> {

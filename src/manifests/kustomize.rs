@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_NAMED_FILES: usize = 3;
 
 /// The kustomization file names that kubectl recognizes.
-const FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+pub const FILES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
 /// Returns whether the path names a kustomization file.
 pub(super) fn is_kustomization(path: &Path) -> bool {

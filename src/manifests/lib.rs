@@ -18,14 +18,14 @@ pub mod yaml;
 
 use std::path::{Path, PathBuf};
 
-pub use deserialize::FieldError;
+pub use deserialize::{FieldError, decode};
 pub use environment::MissingKey;
 pub use error::{LoadError, ManifestError};
 pub use files::{Depth, Files, Piped};
 pub use index::ObjectIndex;
 use kubesup_os::files::watcher::DirWatcher;
 use kubesup_state::{DesiredWatches, WatchError, WatchKey, WatchUpdate};
-pub use kustomize::projects;
+pub use kustomize::{FILES as KUSTOMIZATION_FILES, projects};
 pub use load::{Document, LoadOptions, ScanResult, load, read, scan, synthetic_objects};
 pub use objects::Objects;
 pub use pod::PodFilter;

@@ -76,6 +76,11 @@ pub fn write(value: &Value) -> String {
     }
 }
 
+/// Formats a value on one line, for use inside or outside brackets.
+pub fn flow(value: &Value) -> String {
+    style::flow(None, value)
+}
+
 fn describe(error: &serde_saphyr::Error) -> String {
     match error {
         // This is the only message for an untyped value that would quote the value.

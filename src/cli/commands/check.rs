@@ -4,9 +4,10 @@ pub mod arguments;
 mod manifests;
 
 use kubesup_check::{Finding, Format, Report, Rule, Severity};
+use kubesup_manifests::Files;
 use kubesup_settings::private::Audience;
 
-use super::inspect::{load_manifests, print};
+use super::inspect::{load_files, load_manifests, print};
 use crate::commands::check::arguments::{Arguments, Detail, FailOn};
 use crate::error::EXIT_PROBLEMS;
 use crate::{ProcessEnv, StartError};
@@ -48,6 +49,11 @@ fn report(arguments: &Arguments, process_env: &ProcessEnv) -> Result<Report, Sta
     }
     let loaded = load_manifests(&arguments.run, process_env)?;
     Ok(manifests::report(loaded, &arguments.run.manifests))
+}
+
+/// Returns the findings for manifests that another command has read or written.
+pub(super) fn findings(files: &Files) -> Result<Vec<Finding>, StartError> {
+    Ok(manifests::report(load_files(files)?, &files.paths).findings)
 }
 
 /// Reports an error that prevented the check, in the requested format.

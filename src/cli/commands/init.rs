@@ -25,7 +25,10 @@ use super::failure::print_error;
 use super::inspect::print;
 use super::rbac;
 use super::setup::image::{self, Image, Pull, ReadError};
-use super::setup::{directory, templates::render};
+use super::setup::{
+    directory,
+    templates::{render, table},
+};
 use super::suggest::line as shell_line;
 use crate::{ProcessEnv, StartError};
 
@@ -213,14 +216,6 @@ fn describe_recipe(plan: &Plan) -> String {
     }
     let name = printable::line(&plan.recipe.name);
     format!("Used the recipe {name}:\n{}\n", table(rows))
-}
-
-fn table(rows: impl IntoIterator<Item = (&'static str, String)>) -> String {
-    let lines = rows.into_iter().map(|(label, value)| {
-        let value = if value.is_empty() { "none" } else { &value };
-        format!("  {label:14}{}\n", printable::line(value))
-    });
-    lines.collect()
 }
 
 /// Returns the directory's name, which becomes the name of the Service and of the other objects.

@@ -8,7 +8,7 @@ use kubesup_check::{CheckInput, Finding, Manifests, ResolvedPod, Rule, Severity,
 use kubesup_cluster::access::{self, AccessError};
 use kubesup_cluster::port_forward::{self, ClusterTarget};
 use kubesup_cluster::{client, timeouts::Timeouts};
-use kubesup_manifests::{LoadError, Objects, ScanResult};
+use kubesup_manifests::{Depth, Files, LoadError, Objects, ScanResult};
 use kubesup_render::package::problems::Problems;
 use kubesup_settings::printable;
 use kubesup_settings::{Layers, RolloutMode, load, resolve};
@@ -163,6 +163,22 @@ pub(super) fn load_manifests(
         users,
         errors,
     })
+}
+
+/// Loads manifests regardless of the caller's variables, such as `POD_NAMESPACE` in a pipeline's own Pod.
+pub(super) fn load_files(files: &Files) -> Result<LoadedManifests, StartError> {
+    let arguments = Arguments {
+        manifests: files.paths.clone(),
+        recursive: files.depth == Depth::Recursive,
+        ..Arguments::default()
+    };
+    let process_env = ProcessEnv {
+        environment: BTreeMap::new(),
+        token: None,
+        hostname: String::new(),
+        piped: files.piped.clone(),
+    };
+    load_manifests(&arguments, &process_env)
 }
 
 /// A Pod that was read from a cluster.

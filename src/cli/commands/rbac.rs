@@ -3,7 +3,7 @@
 pub mod arguments;
 mod replicas;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use kube::ResourceExt;
@@ -11,7 +11,7 @@ use kubesup_check::rbac::{self, MANAGED_BY, Rule, Subject};
 use kubesup_check::{Finding, Manifests};
 use kubesup_cluster::access;
 use kubesup_cluster::workload::Workloads;
-use kubesup_manifests::{Objects, Piped};
+use kubesup_manifests::{Files, Objects};
 use kubesup_render::package::problems::Problems;
 use kubesup_rollout::{MAX_MEMBERS, WorkloadKind};
 use kubesup_settings::Settings;
@@ -19,9 +19,9 @@ use serde_json::Value;
 
 use self::replicas::stateful_set_rule;
 use super::failure::print_error;
-use super::inspect::{Inspected, LoadedManifests, in_cluster, load_manifests, print};
+use super::inspect::{Inspected, LoadedManifests, in_cluster, load_files, load_manifests, print};
 use crate::commands::rbac::arguments::Arguments;
-use crate::{ProcessEnv, StartError, inputs};
+use crate::{ProcessEnv, StartError};
 
 /// The default service account of a Pod.
 const DEFAULT: &str = "default";
@@ -194,19 +194,7 @@ fn workload_name(user: &Inspected) -> String {
 impl Input {
     /// Returns the input from the text of manifests, or their errors.
     pub(super) fn parse(text: &str) -> Result<Input, StartError> {
-        const NAME: &str = "the input";
-        let run = inputs::Arguments {
-            manifests: vec![NAME.into()],
-            ..inputs::Arguments::default()
-        };
-        // The output must not depend on the caller's variables, such as POD_NAMESPACE in a pipeline's own Pod.
-        let process_env = ProcessEnv {
-            environment: BTreeMap::new(),
-            token: None,
-            hostname: String::new(),
-            piped: Piped::of(NAME, text.as_bytes()),
-        };
-        Input::of(load_manifests(&run, &process_env)?, false)
+        Input::of(load_files(&Files::of_text(text))?, false)
     }
 
     /// Returns the input from manifests, or their errors.

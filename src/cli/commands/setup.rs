@@ -3,6 +3,7 @@
 pub mod directory;
 pub mod flags;
 pub mod image;
+pub mod paths;
 pub mod reload;
 pub mod templates;
 pub mod user;

@@ -169,7 +169,7 @@ pub fn is_short_list(value: &Value) -> bool {
 }
 
 /// Formats a value as YAML on one line, for use inside or outside brackets.
-fn flow(key: Option<&str>, value: &Value) -> String {
+pub fn flow(key: Option<&str>, value: &Value) -> String {
     let joined = || {
         let entries = entries(value).map(|(key, value)| match key {
             Some(name) => format!("{}: {}", flow_string(name), flow(key, value)),

@@ -9,13 +9,8 @@ use kubesup_settings::paths::SERVICES;
 use super::container::Container;
 use super::files::{ConfigFile, relative_path};
 use super::{Warning, shell_line};
+use crate::commands::setup::paths::SYSTEM_DIRECTORIES;
 use crate::commands::setup::user::User;
-
-/// The directories that a copy cannot replace. They are large, contain the container's other mounts, or have files that
-/// only root may change.
-const SYSTEM_DIRECTORIES: [&str; 9] = [
-    "/", "/bin", "/etc", "/lib", "/run", "/sbin", "/usr", "/var", "/var/run",
-];
 
 /// A user other than root needs a link in one of the [`SYSTEM_DIRECTORIES`].
 #[derive(Debug, thiserror::Error)]

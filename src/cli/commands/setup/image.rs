@@ -24,6 +24,7 @@ const PULL_TIMEOUT: Duration = Duration::from_mins(10);
 pub struct Config {
     pub entrypoint: Option<Vec<String>>,
     pub cmd: Option<Vec<String>>,
+    pub working_dir: Option<String>,
     user: Option<String>,
     stop_signal: Option<String>,
     exposed_ports: Option<BTreeMap<String, Value>>,

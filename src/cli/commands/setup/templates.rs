@@ -1,8 +1,9 @@
-//! Renders the Handlebars templates of generated manifests.
+//! Renders the generated manifests, and the summary of a command.
 
 use std::sync::LazyLock;
 
 use handlebars::{Handlebars, TemplateError};
+use kubesup_settings::printable;
 use serde_json::{Map, Value, json};
 
 use super::reload::Reload;
@@ -62,4 +63,13 @@ pub fn reload_values(
     ];
     let values = values.map(|(name, value)| (name.to_owned(), json!(value)));
     values.into_iter().collect()
+}
+
+/// Formats labels and their values as indented lines.
+pub fn table(rows: impl IntoIterator<Item = (&'static str, String)>) -> String {
+    let lines = rows.into_iter().map(|(label, value)| {
+        let value = if value.is_empty() { "none" } else { &value };
+        format!("  {label:14}{}\n", printable::line(value))
+    });
+    lines.collect()
 }

@@ -1,0 +1,40 @@
+# Adds kubesup to the workloads of the parent directory. To remove kubesup, revert the commit that added this directory.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources:
+  # kubesup's permissions, and the rollout state.
+  - rbac.yaml
+{{#if has_objects}}
+  - objects.yaml
+{{/if}}
+configurations:
+  - names/references.yaml
+{{#if generators}}
+# An edit of a live ConfigMap replaces no Pod, so its name must not change.
+configMapGenerator:
+{{#each generators}}
+  - name: {{name}}
+{{#if namespace}}
+    namespace: {{namespace}}
+{{/if}}
+    behavior: merge
+    options: {disableNameSuffixHash: true}
+{{/each}}
+{{/if}}
+patches:
+{{#each workloads}}
+  - path: {{file}}
+    target: {{target}}
+{{/each}}
+{{#if has_copies}}
+# An init container must copy from the image that the program runs in.
+replacements:
+{{#each workloads}}
+{{#if has_copies}}
+  - source: {{source}}
+    targets:
+      - select: {{target}}
+        fieldPaths: ["spec.template.spec.initContainers.[name=kubesup-copy].image"]
+{{/if}}
+{{/each}}
+{{/if}}

@@ -1,0 +1,12 @@
+# The fields that kustomize updates if an overlay renames an object.
+nameReference:
+  - kind: Service
+    fieldSpecs:
+{{#each kinds}}
+      - {kind: {{this}}, path: spec/template/metadata/annotations/kubesup.dev\/service}
+{{/each}}
+{{#each kinds}}
+  - kind: {{this}}
+    fieldSpecs:
+      - {kind: Role, path: rules/resourceNames}
+{{/each}}
