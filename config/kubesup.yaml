@@ -100,8 +100,9 @@ cluster-domain: cluster.local
 # templates: web-templates
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? marks an object as
-# optional, and NAME=DIR puts the files in a subdirectory. Not available as a flag or environment variable. Changes to
-# the annotation apply while kubesup runs.
+# optional, and NAME=DIR puts the files in a subdirectory. volume/NAME is the ConfigMap of the Pod's volume NAME, which
+# needs no mount. With NAME=* or NAME=DIR/*, two dots in a key stand for a slash, so the key conf.d..a.conf is the file
+# conf.d/a.conf. Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
 # files: secret/web-tls
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. PREFIX_=NAME adds a prefix, and
@@ -116,7 +117,8 @@ cluster-domain: cluster.local
 
 # Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf. kubesup creates
 # the links before it starts the program. FILE is relative to config/, or is files/NAME for a service file. PATH must be
-# absolute. kubesup creates missing directories.
+# absolute. kubesup creates missing directories. If FILE ends in a slash, as in files/conf.d/=/etc/app/conf.d, PATH is a
+# directory in which kubesup keeps a link for each file.
 # link: app.conf=/etc/app/app.conf
 
 # Replace an existing file at the path of a link.

@@ -43,6 +43,22 @@ pub struct Layer {
     pub origin: Origin,
     /// The values by key.
     pub values: BTreeMap<Key, Value>,
+    /// The volumes by name, if this is a Pod's layer. The `files` setting can refer to them.
+    pub volumes: BTreeMap<String, VolumeSource>,
+}
+
+/// The source of a Pod's volume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum VolumeSource {
+    /// A ConfigMap.
+    ConfigMap {
+        /// The name of the ConfigMap.
+        name: String,
+        /// Whether the ConfigMap may be missing.
+        optional: bool,
+    },
+    /// Any other source, including a projected volume.
+    Other,
 }
 
 /// An unparsed value and its location.
@@ -81,7 +97,7 @@ impl Layer {
     pub fn new(origin: Origin) -> Self {
         Layer {
             origin,
-            values: BTreeMap::new(),
+            ..Layer::default()
         }
     }
 

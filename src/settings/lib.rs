@@ -24,6 +24,7 @@ pub mod log_record;
 mod min_members;
 pub mod names;
 pub mod path;
+pub mod path_key;
 pub mod paths;
 mod pattern;
 pub mod printable;
@@ -50,10 +51,10 @@ pub use env::{EnvRef, Keys};
 pub use file_modes::FileModes;
 pub use hook::Hook;
 pub use keys::Key;
-pub use layers::{Layer, Layers, Origin, PodField, Problem, ProblemKind};
+pub use layers::{Layer, Layers, Origin, PodField, Problem, ProblemKind, VolumeSource};
 pub use lease::{RoleLabel, is_of_other_group, lease_name};
 pub use lease_times::{LeaseDurationError, LeaseTimes};
-pub use link::{Link, OnConflict};
+pub use link::{Link, LinkKind, OnConflict};
 pub use min_members::MinMembers;
 pub use pattern::LinePattern;
 pub use reconfigure::{Confirmation, Credentials, Reconfigure};
@@ -174,13 +175,45 @@ pub struct ObjectRef {
     pub directory: String,
 }
 
-/// A reference to a source of service files: `name` or `secret/name`, with a trailing `?` if optional.
+/// A reference to a source of service files: `name`, `secret/name` or `volume/name`, with a trailing `?` if optional.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FilesRef {
     /// The object kind.
     pub kind: ObjectKind,
-    /// The object reference.
+    /// The object reference. For `volume/name`, it has the name of the volume's ConfigMap.
     pub object: ObjectRef,
+    /// The name of the Pod's volume, if the entry refers to the ConfigMap through it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<String>,
+    /// Whether the keys [encode paths](path_key), which `=*` or `=DIR/*` selects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_path_keys: bool,
+}
+
+impl FilesRef {
+    /// Returns the subdirectory of `files/` and the file name for one of the object's keys.
+    pub fn locate(&self, key: &str) -> (String, String) {
+        let top = &self.object.directory;
+        // A slash stays in the file name, which makes the key invalid.
+        let decoded = (self.has_path_keys && !key.contains('/')).then(|| path_key::decode(key));
+        match decoded.as_deref().and_then(|path| path.rsplit_once('/')) {
+            Some((directory, name)) if !directory.is_empty() && top.is_empty() => {
+                (directory.to_owned(), name.to_owned())
+            }
+            Some((directory, name)) if !directory.is_empty() => {
+                (format!("{top}/{directory}"), name.to_owned())
+            }
+            _ => (top.clone(), key.to_owned()),
+        }
+    }
+
+    /// Returns the path under `files/` for one of the object's keys.
+    pub fn path(&self, key: &str) -> String {
+        match self.locate(key) {
+            (directory, name) if directory.is_empty() => name,
+            (directory, name) => format!("{directory}/{name}"),
+        }
+    }
 }
 
 /// The kind of a referenced object.

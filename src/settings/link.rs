@@ -10,6 +10,18 @@ pub struct Link {
     pub target: String,
     /// The absolute path of the link, without `.` or `..` components.
     pub path: PathBuf,
+    /// Whether the path is one link, or a directory of links.
+    pub kind: LinkKind,
+}
+
+/// The entry that kubesup keeps at a link's path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkKind {
+    /// A symbolic link to the target, which must exist.
+    Single,
+    /// A *live directory*: a real directory with a link for each current file under the target, which can be empty or
+    /// absent. `FILE` ends in a slash.
+    Directory,
 }
 
 /// The action if a file already exists at a link's path.
@@ -43,6 +55,11 @@ impl Link {
         Ok(links)
     }
 
+    /// Returns whether the target is `path` or contains it. `path` is relative to the service directory.
+    pub fn covers(&self, path: &str) -> bool {
+        Path::new(path).starts_with(&self.target)
+    }
+
     /// Returns whether the link's path is under `directory`, without resolving symbolic links.
     pub fn is_in(&self, directory: &Path) -> bool {
         self.path.starts_with(directory)
@@ -62,6 +79,17 @@ fn parse_item(item: &str) -> Result<Link, String> {
             "the rendered file must come first, relative to config/ or files/; use app.conf={file}"
         ));
     }
+    let is_named = TARGET_DIRECTORIES
+        .iter()
+        .any(|directory| file.starts_with(directory));
+    let (kind, file, path) = match file.strip_suffix('/') {
+        Some(directory) => (
+            LinkKind::Directory,
+            directory,
+            path.strip_suffix('/').unwrap_or(path),
+        ),
+        None => (LinkKind::Single, file, path),
+    };
     let is_invalid = |text: &str| {
         let mut parts = text.split('/');
         parts.any(|part| ["", ".", ".."].contains(&part)) || text.chars().any(char::is_control)
@@ -77,9 +105,6 @@ fn parse_item(item: &str) -> Result<Link, String> {
             "invalid link path {path:?}: expected an absolute file path without . or .., such as /etc/app/app.conf"
         ));
     }
-    let is_named = TARGET_DIRECTORIES
-        .iter()
-        .any(|directory| file.starts_with(directory));
     let target = if is_named {
         file.to_owned()
     } else {
@@ -88,6 +113,7 @@ fn parse_item(item: &str) -> Result<Link, String> {
     Ok(Link {
         target,
         path: PathBuf::from(path),
+        kind,
     })
 }
 
@@ -116,16 +142,33 @@ mod tests {
     }
 
     #[test]
+    fn trailing_slash_declares_directory() {
+        for (text, target) in [
+            ("files/conf.d/=/etc/d", "files/conf.d"),
+            ("files/=/etc/d/", "files"),
+            ("config/=/etc/d", "config"),
+            ("conf.d/=/etc/d", "config/conf.d"),
+        ] {
+            let link = Link {
+                target: target.to_owned(),
+                path: "/etc/d".into(),
+                kind: LinkKind::Directory,
+            };
+            assert!(link.covers(&format!("{target}/a")) && !link.covers(&format!("{target}a")));
+            assert_eq!(Link::parse(text), Ok(vec![link]));
+        }
+    }
+
+    #[test]
     fn rejects_invalid_paths_with_suggestion() {
         for (text, expected) in [
             ("app.conf", "use app.conf=/etc/app/app.conf"),
             ("/etc/a=app.conf", "use app.conf=/etc/a"),
             ("=/etc/a", "\"\": expected a path under config/"),
             ("../a=/etc/a", "\"../a\": expected a path under config/"),
-            (
-                "config/=/etc/a",
-                "\"config/\": expected a path under config/",
-            ),
+            ("a//=/etc/a", "\"a/\": expected a path under config/"),
+            ("files/=/", "expected an absolute file path"),
+            ("a/=/x/,b/=/x", "duplicate link path /x"),
             ("a=etc/a", "\"etc/a\": expected an absolute file path"),
             ("a=./a", "expected an absolute file path"),
             ("a=/etc/../a", "expected an absolute file path"),

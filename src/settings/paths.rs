@@ -23,6 +23,10 @@ pub const DISK: &str = "disk";
 /// The directory in which a Pod can mount a service account token that kubesup hides from the program.
 pub const PRIVATE_TOKEN: &str = "/kubesup-token";
 
+/// The directory under which a Pod mounts volumes that contain only kubesup's links. The program reads each of them
+/// through a second mount.
+pub const LIVE_VOLUMES: &str = "/kubesup-live";
+
 /// The locations of the service's files under `<root>/svc/<name>`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Paths {

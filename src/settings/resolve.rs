@@ -32,6 +32,7 @@ use super::{
 pub fn resolve(layers: &Layers, pod: Option<&Layer>) -> Result<Settings, Vec<Problem>> {
     let mut reader = Reader {
         values: merge(layers, pod),
+        volumes: pod.map(|pod| &pod.volumes),
         problems: Vec::new(),
     };
     let settings = read(&mut reader);

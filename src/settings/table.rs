@@ -116,6 +116,8 @@ macro_rules! table {
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? \
                  marks an object as optional, and NAME=DIR puts the files in a subdirectory"
+                + "volume/NAME is the ConfigMap of the Pod's volume NAME, which needs no mount. With NAME=* or \
+                 NAME=DIR/*, two dots in a key stand for a slash, so the key conf.d..a.conf is the file conf.d/a.conf."
                 { files: Vec<FilesRef> = files() };
             Env ["env" "NAMES" Live Unset("web-env")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. \
@@ -130,7 +132,9 @@ macro_rules! table {
             Link ["link" "FILE=PATH,…" Pod Unset("app.conf=/etc/app/app.conf")]
                 "Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf"
                 + "kubesup creates the links before it starts the program. FILE is relative to config/, or is \
-                 files/NAME for a service file. PATH must be absolute. kubesup creates missing directories."
+                 files/NAME for a service file. PATH must be absolute. kubesup creates missing directories. If FILE \
+                 ends in a slash, as in files/conf.d/=/etc/app/conf.d, PATH is a directory in which kubesup keeps a \
+                 link for each file."
                 { links: Vec<Link> = links() };
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
                 "Replace an existing file at the path of a link"

@@ -363,7 +363,7 @@ pub struct ServiceFile {
     pub origin: ObjectKey,
     /// Whether the content may be displayed.
     pub sensitivity: Sensitivity,
-    /// The subdirectory of `files` that the object specifies. Empty for the top level.
+    /// The subdirectory of `files` that contains the file. Empty for the top level.
     pub directory: String,
     /// The file's bytes.
     pub content: Blob,

@@ -461,6 +461,7 @@ fn resources(
 /// precedence over the restart policy.
 pub fn layer(pod: &Pod, own: &LocalPod, lower: &[Layer]) -> (Layer, Vec<IgnoredAnnotation>) {
     let mut layer = Layer::new(Origin::Pod(format!("{}/{}", own.namespace, own.name)));
+    layer.volumes = mounts::volume_sources(pod);
     if let Some(subdomain) = pod.spec.as_ref().and_then(|spec| spec.subdomain.as_deref()) {
         layer = layer.with_field(Key::Service, subdomain, PodField::Subdomain);
     }

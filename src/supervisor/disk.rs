@@ -186,10 +186,10 @@ impl Disk {
         let uploaded = &write.cluster_state.inputs.files;
         let has_changed = self.stale || self.on_disk != *rendered || *self.uploaded != *uploaded;
         if has_changed
-            && let Err(error) = self.sync_files(rendered, uploaded, secrecy(&write.config))
+            && let Err(errors) = self.sync_files(rendered, uploaded, secrecy(&write.config))
         {
             self.mark_uncertain(rendered, uploaded);
-            return Err(disk_errors(&error));
+            return Err(errors);
         }
         self.link()
     }
@@ -239,18 +239,20 @@ impl Disk {
         rendered: &Arc<Files>,
         uploaded: &Uploaded,
         secrecy: Secrecy,
-    ) -> Result<(), FilesError> {
+    ) -> Result<(), Vec<DiskError>> {
         let Some(files) = &mut self.files else {
             return Ok(());
         };
         let (confirmed, confirmed_uploaded) = &self.confirmed;
-        let written = files.write_uploaded(&contents(uploaded), &contents(confirmed_uploaded))?;
+        let failed = |error| disk_errors(&error);
+        let written = files.write_uploaded(&contents(uploaded), &contents(confirmed_uploaded));
+        let written = written.map_err(failed)?;
         for path in written.written.iter().chain(&written.removed) {
             info!(%path, "service file changed");
         }
         let mut changed = [written.written, written.removed].concat();
         let mut drifted = written.drifted;
-        let written = files.write(rendered, confirmed, secrecy)?;
+        let written = files.write(rendered, confirmed, secrecy).map_err(failed)?;
         for path in &written.written {
             info!(%path, "wrote rendered file");
         }
@@ -259,7 +261,7 @@ impl Disk {
         }
         drifted.extend(written.drifted);
         changed.extend(written.written.into_iter().chain(written.removed));
-        self.renew_links(&changed);
+        self.update_links(rendered, uploaded, &changed)?;
         for path in drifted
             .iter()
             .filter(|path| !self.drift.found.contains(path))

@@ -13,6 +13,7 @@ mod habitat_package;
 mod layers;
 mod link_setting;
 mod linked_files;
+mod live_directory;
 pub mod memory;
 mod reconfigure;
 mod reload;

@@ -242,7 +242,7 @@ fn invalid_annotation_error_shows_expected_syntax() {
     let kubesup = local(&dir, &package).start();
     let report = kubesup.wait_readyz("kubesup.dev/files");
     assert!(
-        report.contains("expected CONFIGMAP or secret/SECRET"),
+        report.contains("expected CONFIGMAP, secret/SECRET or volume/VOLUME"),
         "{report}"
     );
 }

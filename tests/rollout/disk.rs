@@ -3,9 +3,12 @@
 use std::fs;
 use std::path::Path;
 
+use serde_json::json;
+
 use super::assert_outcome;
 use super::group::Group;
 use crate::support::package::TestDir;
+use crate::support::tcp_proxy::TcpProxy;
 
 const SUCCESS: &str = "successfully rolled out";
 
@@ -109,4 +112,46 @@ fn link_that_entrypoint_replaces_is_reported() {
     group.edit("new");
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
     assert_eq!(fs::read_to_string(link).expect("a link"), "new\n");
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn stored_copy_and_cache_restore_live_directory() {
+    let mut group = Group::empty();
+    group.annotations["kubesup.dev/files"] = json!("volume/conf=*");
+    group.volumes = json!([{"name": "conf", "configMap": {"name": "demo-config-2"}}]);
+    group.proxy = Some(TcpProxy::to(group.namespace.server));
+    group.reads_cache = true;
+    group.extend_hook("check", "! grep -Rs typo {{pkg.svc_files_path}} || exit 1");
+    let dir = TestDir::new();
+    let link = |group: &mut Group, name: &str| {
+        let link = format!("files/d/={}/{name}", dir.path().display());
+        group.arguments = vec!["--link", &*link.leak()].leak();
+    };
+    let expect_files = |group: &mut Group, name: &str| {
+        let read = |file| fs::read_to_string(dir.path().join(name).join(file)).ok();
+        let expected = [Some("good".to_owned()), None];
+        group.until(name, |_| ["sub/a", "b"].map(read), |it| *it == expected);
+    };
+    let edit = |group: &Group, data| group.namespace.config_map("demo-config-2", data);
+    edit(&group, json!({"d..sub..a": "good"}));
+    link(&mut group, "first");
+    group.add(0);
+    assert_outcome(&group.wait("3m"), 0, SUCCESS);
+    edit(&group, json!({"d..b": "typo"}));
+    assert_outcome(&group.wait("3m"), 1, "in ConfigMap demo-config-2");
+
+    link(&mut group, "stored");
+    group.add(1);
+    expect_files(&mut group, "stored");
+
+    group.until(
+        "the cache has the files",
+        |group| group.kubesup(0).read("../../cache/state"),
+        |cache| cache.contains("d..sub..a"),
+    );
+    group.proxy.as_ref().expect("a proxy").close();
+    link(&mut group, "cached");
+    group.restart(0);
+    expect_files(&mut group, "cached");
 }

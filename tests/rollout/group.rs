@@ -69,6 +69,8 @@ pub struct Group {
     journals: TestDir,
     /// The annotations of the Pod template.
     pub annotations: Value,
+    /// The volumes of the Pod template.
+    pub volumes: Value,
     /// The additional arguments of new containers.
     pub arguments: &'static [&'static str],
     /// The revision of the last edit.
@@ -126,6 +128,7 @@ impl Group {
                 "kubesup.dev/health-check-timeout": "3m",
                 "kubesup.dev/drain-timeout": "0s",
             }),
+            volumes: Value::Null,
             arguments: &[],
             latest: String::new(),
             may_read_workload: true,
@@ -270,7 +273,7 @@ impl Group {
                 "selector": {"matchLabels": labels},
                 "template": {
                     "metadata": {"labels": labels, "annotations": self.annotations},
-                    "spec": {"containers": [{"name": "demo", "image": "demo"}]},
+                    "spec": {"containers": [{"name": "demo", "image": "demo"}], "volumes": self.volumes},
                 },
             },
         }));
@@ -323,7 +326,7 @@ impl Group {
         let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("demo-{hash}"), "uid": hash, "controller": true});
         self.namespace.put::<Pod>(json!({
             "metadata": {"name": name, "labels": labels, "annotations": self.annotations, "ownerReferences": [owner]},
-            "spec": {"nodeName": "node", "containers": [{"name": "demo", "image": "demo"}]},
+            "spec": {"nodeName": "node", "containers": [{"name": "demo", "image": "demo"}], "volumes": self.volumes},
         }));
         let ip = format!("10.1.0.{}", number + 1);
         let status = json!({"phase": "Running", "podIP": ip, "podIPs": [{"ip": ip}]});

@@ -3,15 +3,19 @@
 //! kubesup may run as root, so the program must not be able to redirect a write. This module therefore follows only the
 //! symlinks that no less privileged user can change.
 
+mod live;
+
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use kubesup_settings::{Link, OnConflict};
+use kubesup_settings::paths::LIVE_VOLUMES;
+use kubesup_settings::{Link, LinkKind, OnConflict, path};
 use rustix::fs::{
-    AtFlags, Dir, FileType, Mode, OFlags, Stat, fstat, mkdirat, openat, readlinkat, stat, statat,
+    AtFlags, Dir, FileType, Mode, OFlags, fchmod, fstat, mkdirat, openat, readlinkat, stat, statat,
     symlinkat,
 };
 use rustix::io::Errno;
@@ -24,6 +28,9 @@ const DIRECTORY: OFlags = super::PATH_ONLY
     .union(OFlags::NOFOLLOW)
     .union(OFlags::CLOEXEC);
 
+/// The directories that every user of a system must be able to write to.
+const TEMPORARY_DIRECTORIES: [&str; 4] = ["/tmp", "/var/tmp", "/dev/shm", "/run/lock"];
+
 /// An error from creating a link.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot link {}: {reason}", path.display())]
@@ -31,6 +38,13 @@ pub struct LinkError {
     /// The path of the link.
     pub path: PathBuf,
     reason: String,
+}
+
+impl LinkError {
+    fn new(path: &Path, reason: String) -> LinkError {
+        let path = path.to_owned();
+        LinkError { path, reason }
+    }
 }
 
 /// The handling of an existing link that has the correct target.
@@ -47,6 +61,10 @@ pub struct Links {
     on_conflict: OnConflict,
     /// The service directory.
     svc: PathBuf,
+    /// The directory whose volumes contain only kubesup's links.
+    live_volumes: PathBuf,
+    /// The current files, relative to the service directory. A live directory has a link for each file under its target.
+    files: BTreeSet<String>,
     /// The links that kubesup has created before. Each line has the inode of the link's directory and the link's path.
     record: String,
 }
@@ -59,6 +77,8 @@ impl Links {
             on_conflict,
             // Link targets must not depend on kubesup's working directory.
             svc: std::path::absolute(svc).unwrap_or_else(|_| svc.to_owned()),
+            live_volumes: LIVE_VOLUMES.into(),
+            files: BTreeSet::new(),
             record: String::new(),
         }
     }
@@ -70,18 +90,47 @@ impl Links {
         self.record = record;
     }
 
-    /// Creates the missing links and returns their paths. If some links fail, still creates the others and returns all
-    /// errors.
+    /// Sets the current files without changing any link. The paths are relative to the service directory.
+    pub fn set_files(&mut self, files: BTreeSet<String>) {
+        self.files = files;
+    }
+
+    /// Like [`Links::create`], for the first links of a container.
+    ///
+    /// A link to a directory cannot replace a directory of the image, or a volume. That directory becomes a live directory
+    /// instead. With [`OnConflict::Replace`], its files are moved aside, so that the program sees only the target's files.
+    pub fn create_first(&mut self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
+        let mut links = self.links.clone();
+        for link in &mut links {
+            if link.kind == LinkKind::Single
+                && self.files_under(link).next().is_some()
+                && link.path.symlink_metadata().is_ok_and(|it| it.is_dir())
+                && !self.is_recorded(&link.path)
+            {
+                if self.on_conflict == OnConflict::Replace {
+                    self.hide_files(link).map_err(|error| vec![error])?;
+                }
+                link.kind = LinkKind::Directory;
+            }
+        }
+        self.links = links;
+        self.create()
+    }
+
+    /// Creates the missing links, removes the obsolete links of live directories, and returns the paths of both. If some
+    /// links fail, still creates the others and returns all errors.
     pub fn create(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
         let (mut created, mut errors) = (Vec::new(), Vec::new());
         for link in &self.links {
-            match self.create_link(link, IfCorrect::Keep) {
-                Ok(true) => created.push(link.path.clone()),
-                Ok(false) => {}
-                Err(reason) => errors.push(LinkError {
-                    path: link.path.clone(),
-                    reason,
-                }),
+            let result = match link.kind {
+                LinkKind::Single => (self.create_link(link, IfCorrect::Keep))
+                    .map(|is_new| Vec::from_iter(is_new.then(|| link.path.clone())))
+                    .map_err(|reason| LinkError::new(&link.path, reason)),
+                LinkKind::Directory => self.fill_directory(link, &BTreeSet::new()),
+            };
+            match result {
+                Ok(paths) => created.extend(paths),
+                Err(error) => errors.push(error),
             }
         }
         if errors.is_empty() {
@@ -91,31 +140,79 @@ impl Links {
         }
     }
 
-    /// Replaces each link whose target is, or contains, one of the `changed` paths. A program that watches the link's
-    /// directory then receives an event. Returns all errors.
+    /// Makes the live directories show `files`, and replaces their links to the `changed` paths.
+    ///
+    /// On failure, keeps the previous list of files, so that [`Links::create`] can undo the partial update.
+    pub fn update(&mut self, files: BTreeSet<String>, changed: &[String]) -> Result<(), LinkError> {
+        let previous = std::mem::replace(&mut self.files, files);
+        let changed = changed.iter().map(String::as_str).collect();
+        let result = self
+            .of_kind(LinkKind::Directory)
+            .try_for_each(|link| self.fill_directory(link, &changed).map(drop));
+        if result.is_err() {
+            self.files = previous;
+        }
+        result
+    }
+
+    /// Replaces each single link whose target is, or contains, one of the `changed` paths. A program that watches the
+    /// link's directory then receives an event. Returns all errors.
     pub fn renew(&self, changed: &[String]) -> Vec<LinkError> {
-        let is_changed = |link: &&Link| {
-            let mut changed = changed.iter().map(Path::new);
-            changed.any(|path| path.starts_with(&link.target))
-        };
-        let errors = self.links.iter().filter(is_changed).filter_map(|link| {
+        let changed = changed.iter().map(String::as_str);
+        let changed: BTreeSet<&str> = changed
+            .flat_map(|it| path::parents(it).chain([it]))
+            .collect();
+        let links = self.of_kind(LinkKind::Single);
+        let links = links.filter(|link| changed.contains(link.target.as_str()));
+        let errors = links.filter_map(|link| {
             let reason = self.create_link(link, IfCorrect::Replace).err()?;
-            let path = link.path.clone();
-            Some(LinkError { path, reason })
+            Some(LinkError::new(&link.path, reason))
         });
         errors.collect()
     }
 
-    /// Returns the record of the links in their current directories.
+    /// Returns the record of the single links in their current directories.
     pub fn record(&self) -> String {
-        let lines = self.links.iter().filter_map(|link| self.line(&link.path));
-        lines.collect()
+        let links = self.of_kind(LinkKind::Single);
+        links.filter_map(|link| self.line(&link.path)).collect()
     }
 
-    /// Returns the links that are missing, or that another process has replaced. Changes nothing.
-    pub fn changed(&self) -> impl Iterator<Item = &Link> {
-        (self.links.iter())
-            .filter(|link| link.path.read_link().ok() != Some(self.svc.join(&link.target)))
+    /// Returns the path and the target of each link that is missing, or that another process has replaced. Changes nothing.
+    pub fn changed(&self) -> Vec<(PathBuf, &str)> {
+        let mut all = Vec::new();
+        for link in &self.links {
+            match link.kind {
+                LinkKind::Single => all.push((link.path.clone(), link.target.as_str())),
+                LinkKind::Directory => self.entries(link).list(&link.path, &mut all),
+            }
+        }
+        all.retain(|(path, target)| path.read_link().ok() != Some(self.svc.join(target)));
+        all
+    }
+
+    fn of_kind(&self, kind: LinkKind) -> impl Iterator<Item = &Link> {
+        self.links.iter().filter(move |link| link.kind == kind)
+    }
+
+    /// Returns the current files under the link's target.
+    fn files_under(&self, link: &Link) -> impl Iterator<Item = &str> {
+        let following = self.files.range(format!("{}/", link.target)..);
+        following
+            .map(String::as_str)
+            .take_while(|it| link.covers(it))
+    }
+
+    /// Returns whether a link with this target belongs to kubesup, because it points into the directory of this service or
+    /// of a previous one.
+    fn is_managed(&self, target: &Path) -> bool {
+        target.starts_with(self.svc.parent().unwrap_or(&self.svc))
+    }
+
+    /// Returns whether an open directory is kubesup's root directory.
+    fn is_root(&self, directory: &OwnedFd) -> bool {
+        let root = self.svc.ancestors().nth(2).and_then(|root| stat(root).ok());
+        let both = root.zip(fstat(directory).ok());
+        both.is_some_and(|(root, found)| (root.st_dev, root.st_ino) == (found.st_dev, found.st_ino))
     }
 
     /// Returns whether kubesup has created a link at this path before.
@@ -152,12 +249,10 @@ impl Links {
                 return Ok(false);
             }
             let found = Path::new(OsStr::from_bytes(found.as_bytes()));
-            // A link into this service's directory, or that of a previous service, belongs to kubesup.
-            let managed = self.svc.parent().unwrap_or(&self.svc);
-            (!found.starts_with(managed))
+            (!self.is_managed(found))
                 .then(|| format!("a link to {} already exists; {REMOVE}", found.display()))
         } else if kind.is_dir() {
-            Some("a directory already exists; remove it from the image, or link the individual files in it".to_owned())
+            Some("a directory already exists; add the file's name to the link's path".to_owned())
         } else {
             Some(format!("a file already exists; {REMOVE}"))
         };
@@ -178,17 +273,12 @@ impl Links {
 
     /// Opens a directory component by component, and creates the missing components.
     fn directory(&self, path: &Path) -> Result<OwnedFd, String> {
-        let managed = self.svc.ancestors().nth(2).and_then(|root| stat(root).ok());
-        let is_root = |found: &Stat| {
-            let managed = managed.as_ref();
-            managed.is_some_and(|managed| {
-                (managed.st_dev, managed.st_ino) == (found.st_dev, found.st_ino)
-            })
-        };
         let mut directory = rustix::fs::open("/", DIRECTORY, Mode::empty())
             .map_err(|error| describe_error(error, path))?;
         let resolved = symlinks::resolve(path, trust::read_trusted_link).end;
+        let mut current = PathBuf::from("/");
         for part in resolved.iter().skip(1) {
+            current.push(part);
             let opened = match openat(&directory, part, DIRECTORY, Mode::empty()) {
                 Err(Errno::NOENT) => create_directory(&directory, part),
                 opened => opened,
@@ -207,12 +297,38 @@ impl Links {
                 Errno::NOTDIR => format!("{} is not a directory", path.display()),
                 _ => describe_error(error, path),
             })?;
-            if fstat(&directory).is_ok_and(|found| is_root(&found)) {
+            if self.is_root(&directory) {
                 return Err("the path is inside kubesup's root directory; the program can read the file without a link".to_owned());
+            }
+            if current.starts_with(&self.live_volumes) {
+                close_to_others(&directory, &current)?;
             }
         }
         Ok(directory)
     }
+}
+
+/// Makes root the only writer of a world-writable directory that root owns, as the kubelet creates it for an `emptyDir`.
+/// An unprivileged worker could otherwise add a file that its root process loads. Does nothing without root.
+fn close_to_others(directory: &OwnedFd, path: &Path) -> Result<(), String> {
+    let close = || {
+        let found = fstat(directory)?;
+        let mode = Mode::from_raw_mode(found.st_mode);
+        let is_temporary = |it: &&str| {
+            stat(*it).is_ok_and(|it| (it.st_dev, it.st_ino) == (found.st_dev, found.st_ino))
+        };
+        if !rustix::process::geteuid().is_root()
+            || found.st_uid != 0
+            || !mode.contains(Mode::WOTH)
+            || TEMPORARY_DIRECTORIES.iter().any(is_temporary)
+        {
+            return Ok(());
+        }
+        // `fchmod` rejects a descriptor that has only the path. With `fsGroup`, a worker is also in the group.
+        let opened = openat(directory, ".", tree::DIRECTORY, Mode::empty())?;
+        fchmod(opened, mode - Mode::WGRP - Mode::WOTH)
+    };
+    close().map_err(|error| describe_error(error, path))
 }
 
 /// Creates and opens a directory that every user can enter, regardless of the umask.
@@ -259,10 +375,10 @@ mod tests {
     use super::*;
 
     /// A temporary directory with a service under `root` and a directory for links.
-    struct Fixture(tempfile::TempDir);
+    pub(super) struct Fixture(tempfile::TempDir);
 
     impl Fixture {
-        fn new() -> Fixture {
+        pub(super) fn new() -> Fixture {
             let dir = tempfile::tempdir().expect("a directory");
             let fixture = Fixture(dir);
             fs::create_dir_all(fixture.path("root/svc/demo/config")).expect("a directory");
@@ -272,7 +388,7 @@ mod tests {
         }
 
         /// Returns a path whose base directory contains no symlinks.
-        fn path(&self, path: &str) -> PathBuf {
+        pub(super) fn path(&self, path: &str) -> PathBuf {
             let top = self.0.path().canonicalize().expect("a directory");
             top.join(path)
         }
@@ -285,7 +401,7 @@ mod tests {
             created.map_err(|errors| errors.iter().map(ToString::to_string).collect())
         }
 
-        fn read(&self, path: &str) -> String {
+        pub(super) fn read(&self, path: &str) -> String {
             fs::read_to_string(self.path(path)).unwrap_or_default()
         }
     }

@@ -1,15 +1,15 @@
 //! Checks that the target of each link is a rendered file or a service file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kubesup_settings::{Link, keys, truncate};
+use kubesup_settings::{Link, LinkKind, keys, truncate};
 use kubesup_state::ServiceFile;
 
 /// The maximum number of available files that an error lists. The rest are counted.
 const MAX_LISTED_FILES: usize = 10;
 
 /// Returns an error for each link whose target does not exist. This rejects the removal of a template that the program
-/// reads through a link.
+/// reads through a link. The target of a live directory need not exist, but must not be a file.
 pub fn check(
     links: &[Link],
     rendered: &BTreeMap<String, String>,
@@ -18,34 +18,43 @@ pub fn check(
     if links.is_empty() {
         return Vec::new();
     }
-    let config = rendered
-        .keys()
-        .filter_map(|path| path.strip_prefix("config/"));
-    let all: Vec<String> = config
-        .map(str::to_owned)
-        .chain(service_files.keys().map(|name| format!("files/{name}")))
-        .collect();
-    let is_dangling = |link: &&Link| {
-        let target = link.target.strip_prefix("config/").unwrap_or(&link.target);
-        let matches_target = |file: &String| {
-            let rest = file.strip_prefix(target);
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        !all.iter().any(matches_target)
+    let config = rendered.keys().filter(|path| path.starts_with("config/"));
+    let service_files = service_files.keys().map(|name| format!("files/{name}"));
+    let all: BTreeSet<String> = config.cloned().chain(service_files).collect();
+    let error = |link: &Link| {
+        let is_file = all.contains(&link.target);
+        let mut following = all.range(format!("{}/", link.target)..);
+        let is_directory = following.next().is_some_and(|path| link.covers(path));
+        match link.kind {
+            LinkKind::Single if !is_file && !is_directory => Some(dangling(link, &all)),
+            LinkKind::Directory if is_file => Some(format!(
+                "cannot link {}: {} is a file, not a directory; remove the slash after it in kubesup.dev/link",
+                link.path.display(),
+                short_name(&link.target)
+            )),
+            LinkKind::Single | LinkKind::Directory => None,
+        }
     };
-    let dangling = links.iter().filter(is_dangling);
-    dangling.map(|link| problem(link, &all)).collect()
+    links.iter().filter_map(error).collect()
 }
 
-fn problem(link: &Link, all: &[String]) -> String {
-    let target = link.target.strip_prefix("config/").unwrap_or(&link.target);
-    let hint = keys::hint(target, all.iter().map(String::as_str));
+/// Returns a path in the service directory as the `link` setting usually has it.
+fn short_name(path: &str) -> &str {
+    path.strip_prefix("config/").unwrap_or(path)
+}
+
+fn dangling(link: &Link, all: &BTreeSet<String>) -> String {
+    let (target, names) = (
+        short_name(&link.target),
+        all.iter().map(|it| short_name(it)),
+    );
+    let hint = keys::hint(target, names.clone());
     let suggestion = if !hint.is_empty() {
         hint
     } else if all.is_empty() {
         "; no files are available".to_owned()
     } else {
-        let files = truncate::list(all.iter().cloned(), MAX_LISTED_FILES);
+        let files = truncate::list(names.map(str::to_owned), MAX_LISTED_FILES);
         format!("; available files: {files}")
     };
     format!(
@@ -85,5 +94,13 @@ mod tests {
             ]
         );
         assert_eq!(check("ca.pem=/a,conf=/b,hooks/run=/c").len(), 3);
+        assert_eq!(check("conf.d/=/a,files/=/b,files/absent/=/c"), [""; 0]);
+        assert_eq!(
+            check("files/ca.pem/=/a"),
+            [
+                "cannot link /a: files/ca.pem is a file, not a directory; remove the slash after it in \
+                 kubesup.dev/link"
+            ]
+        );
     }
 }

@@ -25,17 +25,27 @@ impl Located for ServiceFileError {
     }
 }
 
-/// Returns all invalid names. The API server rejects such keys, but local manifests can contain them.
+/// Returns all invalid names. The API server rejects most such keys, but local manifests can contain them, and a valid
+/// key can encode an invalid path.
 pub fn check(files: &BTreeMap<String, ServiceFile>) -> Vec<ServiceFileError> {
     let problem = |(name, file): (&String, &ServiceFile)| {
         let directory = format!("{}/", file.directory);
         let key = name.strip_prefix(&directory).unwrap_or(name);
         let reason = match path::check(name) {
+            Err(problem) if !name.ends_with(&file.origin.key) => {
+                format!("`..` in the key stands for a slash, which gives {name:?}, but {problem}")
+            }
             Err(problem) => problem.to_string(),
             Ok(()) if key.contains('/') => {
                 "the key contains a slash; use a plain file name".to_owned()
             }
-            Ok(()) => return None,
+            Ok(()) => {
+                let (parent, other) = path::parents(name).find_map(|it| files.get_key_value(it))?;
+                format!(
+                    "{name} needs the directory {parent}, which is also a file from {}; rename the file or the directory",
+                    other.origin
+                )
+            }
         };
         let object = Location::from(&file.origin);
         Some(ServiceFileError { object, reason })
@@ -113,6 +123,29 @@ mod tests {
         assert_eq!(
             (inside("team/db/a.json"), inside("team/db/a/b.json")),
             (0, 1)
+        );
+    }
+
+    #[test]
+    fn rejects_keys_that_encode_invalid_paths() {
+        let files = [("a", "", "a"), ("a..b", "a", "a/b"), ("c..", "c", "c/")];
+        let files = files.map(|(key, directory, path)| {
+            let file = ServiceFile {
+                origin: ObjectKey::new("ConfigMap shop/x", key),
+                directory: directory.to_owned(),
+                ..file("", "")
+            };
+            (path.to_owned(), file)
+        });
+        let errors = check(&files.into());
+        assert_eq!(
+            errors.iter().map(|it| &it.reason).collect::<Vec<_>>(),
+            [
+                "a/b needs the directory a, which is also a file from ConfigMap shop/x, key a; rename the file or the \
+                 directory",
+                "`..` in the key stands for a slash, which gives \"c/\", but the path has an empty or `.` segment; \
+                 remove the segment"
+            ]
         );
     }
 

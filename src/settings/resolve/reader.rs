@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::layers::{Origin, PodField, Problem, ProblemKind, Value};
+use crate::layers::{Origin, PodField, Problem, ProblemKind, Value, VolumeSource};
 use crate::names::is_name;
 use crate::signal;
 use crate::{Key, duration, keys, private};
@@ -11,6 +11,8 @@ use crate::{Key, duration, keys, private};
 /// The effective value of each key, and the errors found so far.
 pub(super) struct Reader<'a> {
     pub(super) values: BTreeMap<Key, (&'a Origin, &'a Value)>,
+    /// The Pod's volumes, or `None` while the Pod is unknown.
+    pub(super) volumes: Option<&'a BTreeMap<String, VolumeSource>>,
     pub(super) problems: Vec<Problem>,
 }
 

@@ -1,11 +1,15 @@
 //! Reads the settings that refer to other objects or files: binds, ConfigMaps, Secrets, service files and links.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::reader::Reader;
 use crate::env::SECRET;
 use crate::names::is_name;
-use crate::{Bind, EnvRef, FilesRef, Key, Link, ObjectKind, ObjectRef};
+use crate::{Bind, EnvRef, FilesRef, Key, Link, ObjectKind, ObjectRef, VolumeSource, keys};
+
+/// The prefix of an entry of the `files` setting that refers to the ConfigMap of a volume.
+const VOLUME: &str = "volume/";
 
 /// The reference syntax that a setting accepts.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,11 +42,20 @@ impl Reader<'_> {
         binds
     }
 
-    /// Reads service file references. The prefix `secret/` refers to a Secret.
+    /// Reads service file references. The prefix `secret/` refers to a Secret, and `volume/` to a volume's ConfigMap.
+    ///
+    /// While the Pod is unknown, only validates the syntax of a reference to a volume, and omits it.
     pub(super) fn files(&mut self, key: Key) -> Vec<FilesRef> {
-        self.references(key, service_files, |one, other| {
-            one.kind == other.kind && is_same(&one.object, &other.object)
-        })
+        let volumes = self.volumes;
+        let parse = |item: &str| match (service_files(item)?, volumes) {
+            (files, Some(volumes)) => with_config_map(files, volumes).map(Some),
+            (files, None) => Ok(files.volume.is_none().then_some(files)),
+        };
+        let references = self.references(key, parse, |one, other| {
+            let mut both = one.iter().zip(other);
+            both.any(|(one, other)| one.kind == other.kind && is_same(&one.object, &other.object))
+        });
+        references.into_iter().flatten().collect()
     }
 
     pub(super) fn env(&mut self, key: Key) -> Vec<EnvRef> {
@@ -123,17 +136,57 @@ fn is_same(one: &ObjectRef, other: &ObjectRef) -> bool {
 }
 
 fn service_files(item: &str) -> Result<FilesRef, String> {
+    let volume = item.strip_prefix(VOLUME);
     let (kind, text) = match item.strip_prefix(SECRET) {
         Some(name) => (ObjectKind::Secret, name),
-        None => (ObjectKind::ConfigMap, item),
+        None => (ObjectKind::ConfigMap, volume.unwrap_or(item)),
     };
     let name = text.split('=').next().unwrap_or_default();
     let name = name.strip_suffix('?').unwrap_or(name);
     if !is_name(name) {
-        return Err("invalid name: expected CONFIGMAP or secret/SECRET".to_owned());
+        return Err("invalid name: expected CONFIGMAP, secret/SECRET or volume/VOLUME".to_owned());
     }
-    let object = object(text, AcceptedReferences::Directories)?;
-    Ok(FilesRef { kind, object })
+    let top = text
+        .strip_suffix('*')
+        .filter(|rest| rest.ends_with(['=', '/']));
+    Ok(FilesRef {
+        kind,
+        object: object(top.unwrap_or(text), AcceptedReferences::Directories)?,
+        volume: volume.map(|_| name.to_owned()),
+        has_path_keys: top.is_some(),
+    })
+}
+
+/// Replaces the name of a volume with the name of its ConfigMap.
+fn with_config_map(
+    mut files: FilesRef,
+    volumes: &BTreeMap<String, VolumeSource>,
+) -> Result<FilesRef, String> {
+    let Some(volume) = &files.volume else {
+        return Ok(files);
+    };
+    match volumes.get(volume) {
+        Some(VolumeSource::ConfigMap { name, optional }) if is_name(name) => {
+            files.object.name.clone_from(name);
+            files.object.optional |= optional;
+            Ok(files)
+        }
+        Some(VolumeSource::ConfigMap { name, .. }) => Err(format!(
+            "the volume {volume} has the invalid ConfigMap name {name:?}"
+        )),
+        Some(VolumeSource::Other) => Err(format!(
+            "the volume {volume} is not a configMap volume; name the object instead, as CONFIGMAP or secret/SECRET"
+        )),
+        None => {
+            let hint = keys::hint(volume, volumes.keys().map(String::as_str));
+            let fix = if hint.is_empty() {
+                "; add a configMap volume with that name, which needs no mount"
+            } else {
+                &hint
+            };
+            Err(format!("the Pod has no volume {volume}{fix}"))
+        }
+    }
 }
 
 fn object(item: &str, takes: AcceptedReferences) -> Result<ObjectRef, String> {

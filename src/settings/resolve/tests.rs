@@ -1,7 +1,9 @@
 use std::time::Duration;
 
 use super::*;
-use crate::{EnvRef, FilesRef, Listen, ObjectKind, ObjectRef, OnExit, RestartBudget, load};
+use crate::{
+    EnvRef, FilesRef, Listen, ObjectKind, ObjectRef, OnExit, RestartBudget, VolumeSource, load,
+};
 
 fn layers(values: &[(Key, &str)]) -> Layers {
     let flags = values
@@ -236,7 +238,7 @@ fn references_preserve_order_and_modifiers() {
 /// Returns the kind, name, optional flag and directory of each reference in the `files` setting.
 fn file_references(settings: &Settings) -> Vec<(ObjectKind, &str, bool, &str)> {
     let mut references = Vec::new();
-    for FilesRef { kind, object } in &settings.files {
+    for FilesRef { kind, object, .. } in &settings.files {
         references.push((
             *kind,
             object.name.as_str(),
@@ -407,4 +409,76 @@ fn listen_http_accepts_port_address_or_none() {
     let local = "127.0.0.1:80".parse().expect("an address");
     assert_eq!(listen("127.0.0.1:80"), Some(Listen::At(local)));
     assert_eq!(listen("none"), None);
+}
+
+/// Resolves the `files` annotation of a Pod with four volumes.
+fn files_with_volumes(text: &str) -> Result<Vec<FilesRef>, String> {
+    let config_map = |name: &str, optional| VolumeSource::ConfigMap {
+        name: name.to_owned(),
+        optional,
+    };
+    let mut pod = Layer::new(Origin::Pod("shop/demo".into())).with(Key::Files, text);
+    let volumes = [
+        ("conf", config_map("prod-web", false)),
+        ("again", config_map("prod-web", false)),
+        ("extra", config_map("prod-extra", true)),
+        ("tls", VolumeSource::Other),
+    ];
+    pod.volumes = volumes.map(|(name, it)| (name.to_owned(), it)).into();
+    match resolve(&layers(&[]), Some(&pod)) {
+        Ok(settings) => Ok(settings.files),
+        Err(problems) => Err(problems.iter().map(ToString::to_string).collect()),
+    }
+}
+
+#[test]
+fn volume_entry_resolves_to_its_config_map() {
+    let files = files_with_volumes("volume/conf=a, volume/again?=b, volume/extra").expect("files");
+    let found = files.iter().map(|it| {
+        let (object, volume) = (&it.object, it.volume.as_deref());
+        (&*object.name, object.optional, &*object.directory, volume)
+    });
+    assert_eq!(
+        found.collect::<Vec<_>>(),
+        [
+            ("prod-web", false, "a", Some("conf")),
+            ("prod-web", true, "b", Some("again")),
+            ("prod-extra", true, "", Some("extra")),
+        ]
+    );
+    for (text, expected) in [
+        ("volume/cnf", "no volume cnf; did you mean conf?"),
+        ("volume/unrelated", "add a configMap volume"),
+        ("volume/tls?", "tls is not a configMap volume"),
+        ("volume/conf, volume/again", "duplicate reference"),
+        ("prod-web=*, volume/conf", "duplicate reference"),
+        ("volume/", "invalid name"),
+    ] {
+        let error = files_with_volumes(text).expect_err(text);
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn volume_entry_waits_for_pod() {
+    let settings = resolve(&layers(&[(Key::Files, "volume/a, volume/b, c")]), None);
+    let files = settings.expect("settings").files;
+    let names: Vec<_> = files.iter().map(|it| &it.object.name).collect();
+    assert_eq!(names, ["c"]);
+}
+
+#[test]
+fn only_star_decodes_keys() {
+    for (text, path) in [
+        ("web", "a..b..c"),
+        ("web=dir", "dir/a..b..c"),
+        ("web=dir*", "dir*/a..b..c"),
+        ("web=*", "a/b/c"),
+        ("secret/web?=dir/*", "dir/a/b/c"),
+        ("volume/conf=*", "a/b/c"),
+    ] {
+        let files = files_with_volumes(text).expect(text);
+        assert_eq!(files[0].path("a..b..c"), path, "{text}");
+    }
+    assert!(files_with_volumes("web=/*").is_err() && files_with_volumes("web=../*").is_err());
 }

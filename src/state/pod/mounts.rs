@@ -1,8 +1,10 @@
-//! Describes the volumes of a container, as far as they concern Secrets.
+//! Describes the volumes of a container, as far as they concern Secrets and the `files` setting.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::core::v1::{Container, Pod, Volume};
+use kubesup_settings::VolumeSource;
 
 /// The volume mounts of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -43,6 +45,19 @@ impl Kind {
 /// Returns whether the volume can provide secret values.
 pub(super) fn is_secret(volume: &Volume) -> bool {
     Kind::of(volume) == Kind::Secret
+}
+
+/// Returns the source of each of the Pod's volumes, whether or not a container mounts it.
+pub(super) fn volume_sources(pod: &Pod) -> BTreeMap<String, VolumeSource> {
+    let source = |volume: &Volume| match &volume.config_map {
+        Some(config_map) => VolumeSource::ConfigMap {
+            name: config_map.name.clone(),
+            optional: config_map.optional == Some(true),
+        },
+        None => VolumeSource::Other,
+    };
+    let volumes = pod.spec.iter().flat_map(|it| it.volumes.iter().flatten());
+    volumes.map(|it| (it.name.clone(), source(it))).collect()
 }
 
 impl Mounts {

@@ -1,9 +1,9 @@
 //! Assembles documents, hooks, templates, service files and variables from ConfigMaps and Secrets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kubesup_settings::path::parents;
-use kubesup_settings::{FilesRef, ObjectKind as Kind, ObjectRef};
+use kubesup_settings::{ObjectKind as Kind, ObjectRef};
 
 use crate::config_map::Content;
 use crate::file_keys::is_file;
@@ -85,16 +85,20 @@ impl Sources {
     /// Returns the service files. A later reference overrides an earlier reference, with a warning.
     fn files(&self, warnings: &mut Vec<Warning>) -> BTreeMap<String, ServiceFile> {
         let (mut files, mut conflicts) = (BTreeMap::new(), Vec::new());
-        for FilesRef { kind, object } in &self.references.files {
-            let Some((name, entries)) = self.content(*kind, object) else {
+        let mut decoded = BTreeSet::new();
+        for reference in &self.references.files {
+            let Some((name, entries)) = self.content(reference.kind, &reference.object) else {
                 continue;
             };
             for (key, content) in entries {
-                let path = path(&[&object.directory, key]);
+                let (path, (directory, _)) = (reference.path(key), reference.locate(key));
+                if directory != reference.object.directory {
+                    decoded.insert(path.clone());
+                }
                 let file = ServiceFile {
                     origin: ObjectKey::new(name.clone(), key),
-                    sensitivity: sensitivity(*kind),
-                    directory: object.directory.clone(),
+                    sensitivity: sensitivity(reference.kind),
+                    directory,
                     content: content.clone(),
                 };
                 if let Some(earlier) = files.insert(path.clone(), file)
@@ -109,8 +113,11 @@ impl Sources {
             }
         }
         for (path, conflict) in nested_under_files(&files) {
-            files.remove(&path);
-            conflicts.push(conflict);
+            // If a key causes the conflict, the render rejects the revision, so that no part of an edit is lost.
+            if !decoded.contains(&path) {
+                files.remove(&path);
+                conflicts.push(conflict);
+            }
         }
         conflicts.truncate(MAX_CONFLICTS);
         warnings.extend(WarningKind::ServiceFile.warnings(conflicts));

@@ -3,12 +3,11 @@
 //! The program may have loaded a changed file. A repaired file therefore counts as drifted until a reload follows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::Arc;
 
 use kubesup_lifecycle::Files;
 use kubesup_service::Write;
-use kubesup_settings::EnvironmentDigest;
+use kubesup_settings::{EnvironmentDigest, path};
 
 use super::{Disk, contents};
 
@@ -43,8 +42,11 @@ impl Drift {
     pub(super) fn deliver(&mut self, write: &Write) -> Vec<String> {
         let (files, repaired) = (&write.config.tracked, std::mem::take(&mut self.repaired));
         self.delivered = Some((Arc::clone(files), write.config.environment.digest()));
-        let is_repaired =
-            |path: &&String| repaired.values().any(|it| Path::new(path).starts_with(it));
+        let targets: BTreeSet<&str> = repaired.values().map(String::as_str).collect();
+        let is_repaired = |file: &&String| {
+            let mut paths = path::parents(file).chain([file.as_str()]);
+            paths.any(|it| targets.contains(it))
+        };
         files.keys().filter(is_repaired).cloned().collect()
     }
 }

@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use kubesup_lifecycle::Files;
 use kubesup_os::files::Links;
 use kubesup_service::DiskError;
 use kubesup_settings::Settings;
 use tracing::{debug, info, warn};
 
-use super::Disk;
+use super::{Disk, Uploaded};
 use crate::Host;
 
 impl Disk {
@@ -37,7 +38,7 @@ impl Disk {
             return Ok(());
         };
         links.set_record(files.recorded_links());
-        let created = links.create().map_err(|errors| {
+        let created = links.create_first().map_err(|errors| {
             let errors = errors.iter().map(|it| DiskError::Link(it.to_string()));
             errors.collect::<Vec<_>>()
         })?;
@@ -68,9 +69,9 @@ impl Disk {
         let (Some(links), true) = (&self.links, self.is_linked) else {
             return BTreeMap::new();
         };
-        let changed = links.changed();
+        let changed = links.changed().into_iter();
         changed
-            .map(|link| (link.path.display().to_string(), link.target.clone()))
+            .map(|(path, target)| (path.display().to_string(), target.to_owned()))
             .collect()
     }
 
@@ -82,17 +83,28 @@ impl Disk {
         self.restore_links().map_err(|error| vec![error])
     }
 
-    /// Replaces the links to the changed paths, so that a program that watches a link's directory receives an event.
-    pub(super) fn renew_links(&self, changed: &[String]) {
-        if !self.is_linked {
-            return;
-        }
-        let Some(links) = &self.links else {
-            return;
+    /// Adds and removes the links of live directories after a write of these files. Also replaces the links to the changed
+    /// paths, so that a program that watches a link's directory receives an event.
+    pub(super) fn update_links(
+        &mut self,
+        rendered: &Files,
+        uploaded: &Uploaded,
+        changed: &[String],
+    ) -> Result<(), Vec<DiskError>> {
+        let Some(links) = &mut self.links else {
+            return Ok(());
         };
+        let uploaded = uploaded.keys().map(|name| format!("files/{name}"));
+        let files = rendered.keys().cloned().chain(uploaded).collect();
+        if !self.is_linked {
+            links.set_files(files);
+            return Ok(());
+        }
         for error in links.renew(changed) {
             warn!(%error, "cannot renew link after its target changed");
         }
+        let updated = links.update(files, changed);
+        updated.map_err(|error| vec![DiskError::Link(error.to_string())])
     }
 
     /// Recreates the links that another process has changed or removed. On failure, returns the first error.

@@ -42,3 +42,22 @@ fn named_object_with_too_many_keys_keeps_previous_content() {
     store.apply(config("a", Some(json!({"k": "2"}))));
     assert_eq!(store.observed_state().problem_lines(), Vec::<String>::new());
 }
+
+#[test]
+fn path_keys_give_same_paths_after_serialization() {
+    let mut store = with(json!({"kubesup.dev/files": "a=*, a=flat"}));
+    store.apply(config("a", Some(json!({"d..k": "1"}))));
+    assert_eq!(
+        files(&mut store),
+        [
+            "d/k < ConfigMap shop/a, key d..k",
+            "flat/d..k < ConfigMap shop/a, key d..k"
+        ]
+    );
+    let inputs = &store.observed_state().state.expect("a state").inputs;
+    let text = serde_json::to_string(&**inputs).expect("JSON");
+    // An entry without the new syntax keeps the format that earlier releases wrote.
+    assert_eq!(text.matches("has_path_keys").count(), 1, "{text}");
+    let read: crate::Inputs = serde_json::from_str(&text).expect("inputs");
+    assert_eq!(read, **inputs);
+}
