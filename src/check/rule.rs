@@ -72,6 +72,7 @@ rules! {
     ChangedFile "changed-file" Warning "kustomize cannot copy a file of a `configMapGenerator` unchanged, because of a special character";
     RollbackSize "rollback-size" Error "The ConfigMaps of a canary rollout exceed the 1 MiB that the rollout state stores, so new Pods would start with a failed edit";
     ApplySize "apply-size" Warning "A watched ConfigMap is too large for `kubectl apply`, which would apply the other objects without it";
+    UnlinkedFile "unlinked-file" Warning "A service file has no link although other files in its directory have one, so an edit of it succeeds without reaching the program";
     NoToken "no-token" Error "The container has no service account token that it can read, which kubesup needs to call the API server";
     ReadableToken "readable-token" Warning "A canary may run as root, and every user in its container or its fsGroup can read the token, so an unprivileged worker could choose the configuration of new Pods";
     HiddenToken "hidden-token" Warning "The service account has a Role for the program, but the program cannot read the token";
@@ -100,6 +101,8 @@ rules! {
     HostNetworkProbe "host-network-probe" Error "A Pod with `hostNetwork` has a probe on kubesup's port, where the kubesup of another Pod can respond";
     // The Pod never starts.
     NotInstalled "not-installed" Error "No init container provides the kubesup executable";
+    UnwritableLink "unwritable-link" Error "The path of a link is a mount point or in a read-only volume, or a linked directory is on a read-only root file system";
+    LinkWithoutVolume "link-without-volume" Warning "A link has no volume, although the root file system is read-only, or a linked directory has none in a container that does not run as root";
     SecretOnDisk "secret-on-disk" Error "kubesup must write the content of a Secret, but its root directory is not an emptyDir with `medium: Memory`";
     HostNetworkSysctl "host-network-sysctl" Error "A Pod with `hostNetwork` sets a network sysctl, which Kubernetes rejects";
     ProbePort "probe-port" Warning "A probe requests /readyz or /livez outside kubesup's port, and health-check uses neither path";

@@ -1,10 +1,12 @@
 //! Finds volume mounts that silently disable a feature: the reload of a file, or the cache.
 //! Also finds a missing kubesup executable.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
-use k8s_openapi::api::core::v1::Volume;
-use kubesup_settings::{Key, ObjectKind, RolloutMode};
+use k8s_openapi::api::core::v1::{Container, KeyToPath, Volume, VolumeMount};
+use kubesup_settings::{FilesRef, Key, ObjectKind, RolloutMode, Settings};
+use kubesup_state::pod::containers;
 
 use crate::entrypoint::Entrypoint;
 use crate::finding::Finding;
@@ -65,24 +67,32 @@ fn cache(target: &Target<'_>) -> Option<Finding> {
 /// Warns about each watched object that the container also mounts. The kubelet updates a volume later than kubesup
 /// reloads the program.
 fn also_mounted(target: &Target<'_>) -> Vec<Finding> {
-    let settings = target.settings;
+    let (settings, subject) = (target.settings, target.subject);
+    let Some(container) = subject.manifest() else {
+        return Vec::new();
+    };
     let mut watched = Vec::new();
     for (key, kind, objects) in [
         (Key::Config, ObjectKind::ConfigMap, &settings.config),
         (Key::Templates, ObjectKind::ConfigMap, &settings.templates),
         (Key::Secrets, ObjectKind::Secret, &settings.secrets),
     ] {
-        watched.extend(objects.iter().map(|object| (key, kind, object)));
+        watched.extend(objects.iter().map(|object| (key, kind, object, None)));
     }
     for files in &settings.files {
-        watched.push((Key::Files, files.kind, &files.object));
+        watched.push((Key::Files, files.kind, &files.object, Some(files)));
     }
     let mut findings = Vec::new();
-    for (key, kind, object) in watched {
+    for (key, kind, object, entry) in watched {
         let name = &object.name;
-        let Some(path) = mount_path(target.subject, kind, name) else {
+        // The program can read the ConfigMap's other keys, such as scripts, from another volume.
+        let keys = entry.and_then(|entry| item_keys(subject, entry));
+        let Some((_, mount)) = mounts(subject, container, kind, name)
+            .find(|(volume, mount)| keys.as_ref().is_none_or(|it| has_key(volume, mount, it)))
+        else {
             continue;
         };
+        let path = &mount.mount_path;
         let mut suggestion =
             vec!["if the program does not read the volume, remove the mount".to_owned()];
         // A watched file has no canary and no rollback.
@@ -91,17 +101,15 @@ fn also_mounted(target: &Target<'_>) -> Vec<Finding> {
                 "if the program must read the volume, use this annotation instead: kubesup.dev/watch: {path}"
 ));
         }
-        if key == Key::Files {
-            let written = target.paths.join("files");
-            let is_linked = settings
-                .links
-                .iter()
-                .any(|link| link.target.starts_with("files/"));
+        if let Some(entry) = entry {
+            let top = target.paths.join("files");
+            let written = format!("{top}/{}", object.directory);
+            let written = written.trim_end_matches('/');
             let inputs = program_inputs(target);
             let values: Vec<_> = settings.raw_values.values().collect();
             let names_mount = has_path(&inputs, path) || has_path(&values, path);
             // The values of a chart often cannot remove a mount that the program no longer reads.
-            if (is_linked || has_path(&inputs, &written)) && !names_mount {
+            if (is_linked(settings, entry) || has_path(&inputs, &top)) && !names_mount {
                 continue;
             }
             suggestion.insert(
@@ -158,9 +166,46 @@ fn has_path(strings: &[&String], path: &str) -> bool {
     words.any(|word| Path::new(word).starts_with(path))
 }
 
-/// Returns the path at which the container mounts a ConfigMap or Secret, directly or in a projected volume.
-fn mount_path<'a>(subject: &'a Subject, kind: ObjectKind, name: &str) -> Option<&'a str> {
-    let has_object = |volume: &&Volume| {
+/// Returns the keys in the `items` of the volume that a `volume/NAME` entry names, or `None` if all keys count.
+pub(crate) fn item_keys<'a>(subject: &'a Subject, entry: &FilesRef) -> Option<BTreeSet<&'a str>> {
+    let name = entry.volume.as_ref()?;
+    let mut volumes = subject.pod.spec.as_ref()?.volumes.iter().flatten();
+    let items = items(volumes.find(|volume| volume.name == *name)?)?;
+    Some(items.iter().map(|item| item.key.as_str()).collect())
+}
+
+/// Returns the `items` of a ConfigMap volume, or `None` if the volume has all keys.
+fn items(volume: &Volume) -> Option<&[KeyToPath]> {
+    let items = volume.config_map.as_ref()?.items.as_deref();
+    items.filter(|items| !items.is_empty())
+}
+
+/// Returns whether any container of the Pod mounts the ConfigMap.
+pub(crate) fn is_mounted_in_pod(subject: &Subject, name: &str) -> bool {
+    containers(&subject.pod).any(|container| {
+        let mut mounts = mounts(subject, container, ObjectKind::ConfigMap, name);
+        mounts.next().is_some()
+    })
+}
+
+/// Returns whether a mount of an object provides one of these keys.
+fn has_key(volume: &Volume, mount: &VolumeMount, keys: &BTreeSet<&str>) -> bool {
+    let part = mount.sub_path.as_deref().unwrap_or_default();
+    match items(volume) {
+        Some(items) => (items.iter())
+            .any(|item| keys.contains(&*item.key) && Path::new(&item.path).starts_with(part)),
+        None => part.is_empty() || volume.config_map.is_none() || keys.contains(part),
+    }
+}
+
+/// Returns the container's mounts of a ConfigMap or Secret, directly or in a projected volume.
+fn mounts<'a>(
+    subject: &'a Subject,
+    container: &'a Container,
+    kind: ObjectKind,
+    name: &str,
+) -> impl Iterator<Item = (&'a Volume, &'a VolumeMount)> {
+    let has_object = move |volume: &&Volume| {
         let projected = volume.projected.iter();
         let mut sources = projected.flat_map(|projected| projected.sources.iter().flatten());
         match kind {
@@ -176,10 +221,25 @@ fn mount_path<'a>(subject: &'a Subject, kind: ObjectKind, name: &str) -> Option<
             }
         }
     };
-    let mounts = subject.manifest()?.volume_mounts.as_ref()?;
-    let volumes = subject.pod.spec.as_ref()?.volumes.iter().flatten();
-    let mount = volumes
-        .filter(has_object)
-        .find_map(|volume| mounts.iter().find(|mount| mount.name == volume.name))?;
-    Some(&mount.mount_path)
+    let volumes = subject
+        .pod
+        .spec
+        .iter()
+        .flat_map(|it| it.volumes.iter().flatten());
+    volumes.filter(has_object).flat_map(|volume| {
+        let mounts = container.volume_mounts.iter().flatten();
+        let mounts = mounts.filter(|mount| mount.name == volume.name);
+        mounts.map(move |mount| (volume, mount))
+    })
+}
+
+/// Returns whether a link leads to the files of an entry. Any link to a service file counts for an entry that names its
+/// object, because one of several objects can have only files that the others include.
+fn is_linked(settings: &Settings, entry: &FilesRef) -> bool {
+    let mut directory = PathBuf::from("files");
+    if entry.volume.is_some() {
+        directory.push(&entry.object.directory);
+    }
+    let mut targets = settings.links.iter().map(|link| Path::new(&link.target));
+    targets.any(|target| target.starts_with(&directory) || directory.starts_with(target))
 }

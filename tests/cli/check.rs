@@ -2,6 +2,7 @@
 
 mod endpoints;
 mod formats;
+mod links;
 mod package;
 mod protection;
 mod secrets;
