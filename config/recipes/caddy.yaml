@@ -19,6 +19,26 @@ restart-if-changed: |
   text: ^(?<name>admin|storage|0rtt|renew_interval|ocsp_interval|ocsp_stapling)[ \t].*
   text: ^(?<name>output|storage|packet_conn_wrappers)\b.*\{$(?s:.*?)^\}
   always: ^(?<name>admin)[ \t]+off\b
+adoption:
+  requirements:
+    - for: check
+      if: &adapter {command: ' (--adapter|-a)[ =]'}
+      unless: &known-name {command: ' (--config|-c)[ =](\S*/)?((?i:caddyfile)[^\s/]*|\S*\.caddyfile)( |$)'}
+      message: the check cannot tell the format from the file's name; name the file Caddyfile, or pass --check with --adapter
+    - for: reconfigure
+      if: *adapter
+      unless: *known-name
+      message: >-
+        the reload cannot tell the format from the file's name; name the file Caddyfile, or pass --reconfigure with --adapter
+    - for: reconfigure
+      if: {command: ' --envfile\b', file: '\{\$\w'}
+      message: caddy reload does not read the --envfile, so its variables would be empty; set them in the container's env
+    - for: reconfigure
+      if: {file: '"admin"\s*:\s*\{[^}]*"disabled"\s*:\s*true'}
+      message: caddy reload needs the admin endpoint; enable it, or pass --reconfigure restart
+    - for: reconfigure
+      before: "2.4"
+      message: caddy reload has --force only since version 2.4; use a later image
 example: {image: caddy, file: Caddyfile}
 tested-version: 2.11.2
 reload-cost: >-

@@ -23,6 +23,29 @@ restart-if-changed: |
   settings: setenv, presetenv, unsetenv, resetenv, .if, .elif, .else, .endif
   text: ^(bind|stats[ \t]+socket)[ \t].*[ \t](?<name>backlog|maxconn|mode|user|group|uid|gid|cc|tcp-md5sig)[ \t]+\S+
 stop-signal: USR1
+adoption:
+  requirements:
+    # The entrypoints add -W -db if their first argument is haproxy or a flag.
+    - for: reconfigure
+      unless: {command: ' -Ws?( |$)|docker-entrypoint\.sh (haproxy |-)', file: '^master-worker\b'}
+      message: HAProxy reloads only in master-worker mode; add the flags -W -db to the command
+    - for: reconfigure-confirm
+      if: {file: '^quiet$'}
+      unless: {command: ' -(db|d|V)( |$)|docker-entrypoint\.sh (haproxy |-)'}
+      message: the setting quiet hides the confirmation of a reload; remove it, or add the flag -db to the command
+    - for: reconfigure-confirm
+      if: {command: '(haproxy|entrypoint\.sh)( [^;&|]*)? -q( [^;&|]*)?$'}
+      unless: {command: ' -V( |$)'}
+      message: the flag -q hides the confirmation of a reload; remove it from the command
+    - for: reconfigure-confirm
+      before: "2.5"
+      message: HAProxy confirms a reload only since version 2.5; use a later image
+    # A path without an extension, or with .d, is usually a directory.
+    - for: check
+      if: {command: '(haproxy|entrypoint\.sh)( [^;&|]*)? -f (\S+ ([^;&|]* )?(-f|--) |(\S*/)?([\w-]*|\S+\.d)( |$))'}
+      message: >-
+        the check tests one file, but the command loads several files or a directory; pass --check with haproxy -c and the
+        same -f flags
 example: {image: haproxy, file: haproxy.cfg}
 tested-version: "2.6"
 reload-cost: >-
@@ -33,5 +56,5 @@ notes: |
   limit that time, set `hard-stop-after`.
 
   - If your own command runs HAProxy without the image's entrypoint, add the flags `-W -db`.
-  - Do not set `quiet` or `daemon`, which can hide the confirmation.
+  - Do not pass `-q`, which hides the confirmation. `-db` overrides `quiet` and `daemon` in the file.
   - The `maxconn` of a `server` needs no restart.

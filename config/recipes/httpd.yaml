@@ -21,6 +21,16 @@ restart-if-changed: |
   settings: SendBufferSize, ReceiveBufferSize, ServerLimit, ThreadLimit, ScoreBoardFile, ChrootDir
   settings: SSLFIPS, SSLCryptoDevice, LoadModule, LoadFile, Define, UnDefine, Include, IncludeOptional
 stop-signal: WINCH
+adoption:
+  requirements:
+    # Only the main file loads an MPM. The ErrorLog of a virtual host does not matter.
+    - for: reconfigure-confirm
+      if: {file: '(?i)^LoadModule\s+mpm_'}
+      unless: {file: '(?i)^ErrorLog\s+"?(/proc/(self|1)/fd/[12]\b|/dev/std(err|out)\b|\|.*\b(cat|tee)\b)'}
+      message: httpd confirms a reload in its error log, which is not on stderr; set ErrorLog /proc/self/fd/2
+    - for: reconfigure-confirm
+      if: {file: '(?i)^ErrorLogFormat\s'}
+      message: ErrorLogFormat changes the line that confirms a reload; remove it, or pass --reconfigure-confirm
 example: {image: httpd, file: httpd.conf}
 tested-version: 2.4.72
 reload-cost: None of 3,897 requests failed during 5 reloads, but the event MPM closed its idle keep-alive connections.

@@ -68,6 +68,26 @@ required-lines: |
   listener 1883
 adoption:
   env: *env
+  requirements:
+    - for: reconfigure-confirm
+      if: {file: '^log_dest\s'}
+      unless: {file: '^log_dest\s+(file\s+/dev/)?std(out|err)$'}
+      message: Mosquitto confirms a reload in its log, which is not on stdout or stderr; add the line log_dest stdout
+    - for: reconfigure-confirm
+      if: &types {file: '^log_type\s'}
+      unless: {command: &verbose ' (-v|--verbose)( |$)', file: '^log_type\s+(all|information)$'}
+      message: the log_type lines hide the confirmation of a reload; add the line log_type information
+    - for: reconfigure-confirm
+      if: *types
+      unless: {command: *verbose, file: '^log_type\s+(all|error)$'}
+      message: the log_type lines hide the error of a failed reload; add the line log_type error
+    - for: reconfigure-confirm
+      if: {file: '^log_timestamp_format\s.*%[aAbBchprZ]'}
+      unless: {file: '^log_timestamp\s+false$'}
+      message: log_timestamp_format adds words to the line that confirms a reload; use only numbers in that format
+    - for: check
+      before: "2"
+      message: the check needs Mosquitto 2; use a later image
 example: {image: "eclipse-mosquitto:2.0", file: mosquitto.conf}
 tested-version: 2.0.20
 reload-cost: Clients stay connected, unless the new files no longer admit them. Five reloads failed none of 14,000 requests.

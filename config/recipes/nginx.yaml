@@ -18,6 +18,19 @@ restart-if-changed: |
   text: \b(?<name>lock_file|ssl_engine|perl_modules|perl_require)["']?\s[^;{}]*;
   text: \b(?<name>ipv6only|rcvbuf|sndbuf|fastopen|so_keepalive|setfib)=[^\s;]*
 stop-signal: QUIT
+adoption:
+  requirements:
+    - for: reconfigure-confirm
+      if: {file: &no-master '\bmaster_process\s+off\b'}
+      message: with master_process off, no new worker confirms a reload; remove that directive from the file
+    - for: reconfigure-confirm
+      if: {command: *no-master}
+      message: with master_process off, no new worker confirms a reload; remove that directive from the command
+    - for: check
+      if: {command: 'nginx(-debug)?( [^;&|]*)? (-p |-g (.*; ?)?(pid|load_module|include) |-g .*; -p )'}
+      message: >-
+        the check lacks the command's -p, or the pid, load_module or include in its -g; pass --check with nginx -t and the
+        same flags
 example: {image: nginx, file: default.conf}
 tested-version: "1.31"
 reload-cost: No request fails. The old workers close their idle keep-alive connections.

@@ -44,6 +44,19 @@ required-lines: |
   listen_port = 6432
   unix_socket_dir = /tmp
   auth_file = /etc/secrets/userlist.txt
+adoption:
+  requirements:
+    - for: reconfigure
+      if: {file: '^unix_socket_dir[ \t]*='}
+      unless: {file: '^unix_socket_dir[ \t]*=[ \t]*/tmp/?$'}
+      message: the reload connects to a Unix socket in /tmp; set unix_socket_dir = /tmp
+    - for: reconfigure
+      if: {file: '^listen_port[ \t]*='}
+      unless: {file: '^listen_port[ \t]*=[ \t]*{{port}}$'}
+      message: the reload connects to port {{port}}, which is not the listen_port; make that the container's first port
+    - for: reconfigure-confirm
+      if: {command: 'pgbouncer( [^;&|]*)? (-q|--quiet)( |$)'}
+      message: the flag -q hides the error of a failed reload; remove it from the command
 example: {image: edoburu/pgbouncer, file: pgbouncer.ini}
 tested-version: 1.18.0
 reload-cost: Clients stay connected, and keep their sessions. Four reloads failed none of 6,000 new connections.

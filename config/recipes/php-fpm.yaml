@@ -26,6 +26,18 @@ required-lines: |
   daemonize = no
   error_log = /dev/stderr
   process_control_timeout = 5s
+adoption:
+  requirements:
+    # php.ini has an error_log of its own, which does not matter.
+    - for: reconfigure-confirm
+      if: {file: '^\[global\](\n[^\[].*)*\nerror_log[ \t]*='}
+      unless:
+        command: ' (-[A-Z]*O[A-Z]*|--force-stderr)( |$)'
+        file: '^\[global\](\n[^\[].*)*\nerror_log[ \t]*=[ \t]*"?(/proc/(self|1)/fd/[12]|/dev/std(err|out))\b'
+      message: PHP-FPM confirms a reload in its error log, which is not on stderr; set error_log = /dev/stderr in [global]
+    - for: reconfigure-confirm
+      if: {file: '(?i)^log_level[ \t]*=[ \t]*"?(warning|error|alert)'}
+      message: the log_level hides the confirmation of a reload; set log_level = notice
 example: {image: "php:fpm", file: php-fpm.conf}
 tested-version: "8.2"
 reload-cost: >-

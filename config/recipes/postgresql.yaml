@@ -21,6 +21,11 @@ reconfigure: restart
 stop-signal: INT
 required-lines: |
   listen_addresses = '*'
+adoption:
+  requirements:
+    - for: check
+      unless: {command: 'config[_-]file=| -D '}
+      message: PostgreSQL reads only the postgresql.conf in its data directory; add -c config_file={{file}} to the command
 example: {image: "postgres:17", file: postgresql.conf}
 tested-version: "18.6"
 reload-cost: Each edit closes all connections.

@@ -31,6 +31,28 @@ required-lines: |
   remote-control:
     control-enable: yes
     control-interface: /var/unbound/control.sock
+adoption:
+  requirements:
+    - for: reconfigure
+      unless: {file: '\bcontrol-enable:\s*"?yes'}
+      message: >-
+        the reload needs the remote control; add a remote-control section with control-enable: yes and control-interface:
+        /var/unbound/control.sock
+    # The image's default is /var/unbound.
+    - for: reconfigure
+      unless: {file: '\bchroot:\s*""'}
+      message: 'Unbound cannot read the live files from inside its chroot; set chroot: "" in the server section'
+    - for: reconfigure
+      before: 1.17.1
+      message: unbound-control has reload_keep_cache only since version 1.17.1; use a later image
+    # The default is syslog, and a second -d keeps the log on stderr.
+    - for: reconfigure-confirm
+      unless: {command: &stderr ' -(dd|d (.* )?-d)\b', file: '\b(logfile:|use-syslog:\s*"?no)'}
+      message: 'Unbound confirms a reload in its log, which goes to syslog; set logfile: "" in the server section'
+    - for: reconfigure-confirm
+      if: {file: '\blogfile:\s*"?[^"\s]'}
+      unless: {command: *stderr, file: '\blogfile:\s*"?/dev/std(out|err)\b'}
+      message: 'Unbound confirms a reload in its log, which goes to a file; set logfile: ""'
 example: {image: klutchell/unbound, file: unbound.conf}
 tested-version: 1.17.1
 reload-cost: >-

@@ -34,6 +34,19 @@ required-lines: |
   sub vcl_recv {
     if (req.url == "/healthz") { return (synth(200)); }
   }
+adoption:
+  requirements:
+    - for: reconfigure
+      if: {command: 'varnish(d|-entrypoint)( [^;&|]*)? -n'}
+      message: >-
+        the reload does not know the directory in the flag -n; remove the flag, or pass --reconfigure with exec:varnishreload
+        and the same -n
+    - for: reconfigure
+      if: {command: ' -T ?none\b'}
+      message: the reload needs the management interface; remove -T none from the command
+    - for: check
+      if: {command: ' -p ?(vcl|vmod)_path='}
+      message: the check lacks the command's vcl_path or vmod_path; pass --check with varnishd -C and the same -p and -f
 example: {image: varnish, file: default.vcl}
 tested-version: "7.1"
 reload-cost: None of 5,167 requests failed during 5 reloads, and idle connections stayed open.

@@ -6,7 +6,10 @@ use std::sync::{Mutex, PoisonError};
 use kubesup_settings::LinePattern;
 use serde::Deserialize;
 
-use crate::Placeholders;
+use crate::{Placeholders, image};
+
+#[cfg(test)]
+mod built_in_tests;
 
 /// The part of a recipe that only `kubesup adopt` uses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -27,6 +30,8 @@ pub struct Requirement {
     /// The setting of the recipe that would not work.
     #[serde(rename = "for")]
     pub setting: Setting,
+    /// The first version that does not have the requirement. It then applies only after [`Adoption::set_version`].
+    pub(crate) before: Option<String>,
     #[serde(default, rename = "if")]
     when: Patterns,
     #[serde(default)]
@@ -58,11 +63,13 @@ impl Adoption {
     /// Returns the message of each requirement that a workload does not meet.
     ///
     /// `command` is the whole command line, including the image's entrypoint. `files` are the texts of the live files.
+    /// The requirements of older versions count only after [`Recipe::for_version_of`](crate::Recipe::for_version_of).
     pub fn unmet(&self, command: &[String], files: &[&str]) -> Vec<&str> {
         let command = command_line(command);
         let files: Vec<_> = files.iter().map(|text| without_comments(text)).collect();
         let unmet = self.requirements.iter().filter(|it| {
-            it.when.results(&command, &files).all(|found| found)
+            it.before.is_none()
+                && it.when.results(&command, &files).all(|found| found)
                 && !it.unless.results(&command, &files).any(|found| found)
         });
         unmet.map(|it| &*it.message).collect()
@@ -76,6 +83,20 @@ impl Adoption {
         };
         self.requirements.retain(|it| !is_replaced(it.setting));
         self.needs_command &= replaced != Setting::Reconfigure;
+    }
+
+    /// Makes the requirements of older versions apply if this is such a version.
+    pub(crate) fn set_version(&mut self, version: &[u32]) {
+        for requirement in &mut self.requirements {
+            // A short tag, such as 2.10, names the latest release of its series.
+            requirement.before.take_if(|before| {
+                let before = image::parse_version(before).unwrap_or_default();
+                version
+                    .iter()
+                    .take(before.len())
+                    .lt(before.iter().take(version.len()))
+            });
+        }
     }
 
     /// Replaces the placeholders.
@@ -152,6 +173,7 @@ fn before_comment(line: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Recipe;
 
     fn adoption(requirements: &str) -> Adoption {
         let text = format!("{{needs-command: true, requirements: [{requirements}]}}");
@@ -188,6 +210,56 @@ mod tests {
         for words in [&script[..], &list] {
             let words: Vec<_> = words.iter().map(|it| (*it).to_owned()).collect();
             assert_eq!(command_line(&words), "sh -c app -g a b; -c");
+        }
+    }
+
+    #[test]
+    fn only_tag_of_older_series_adds_requirement() {
+        let text =
+            "{images: [app], adoption: {requirements: [{for: check, before: 2.10.3, message: m}]}}";
+        let recipe = Recipe::decode("app", text).expect("a recipe");
+        for (images, is_met) in [
+            ("app:1 app:2.9 app:v2.10.2-alpine", false),
+            (
+                "app app:2 app:2.10 app:2.10.3 app:2.10.3.1 app:3 own/app:1",
+                true,
+            ),
+        ] {
+            for image in images.split(' ') {
+                let adoption = recipe.clone().for_version_of(Some(image)).adoption;
+                assert_eq!(adoption.unmet(&[], &[]).is_empty(), is_met, "{image}");
+            }
+        }
+    }
+
+    #[test]
+    fn parse_reports_each_invalid_value() {
+        let text = "\
+health-check: tcp://:1
+reconfigure: restart
+adoption:
+  env: {a=b: c}
+  needs-command: true
+  requirements:
+    - {for: check, if: {file: '('}, unless: {command: '{{file}}'}, message: a; b}
+    - {for: check, message: a}
+    - {for: check, before: x, message: 'a; {{host}}'}
+";
+        let errors = Recipe::parse("app.yaml", text).expect_err("errors");
+        let expected = [
+            "invalid name \"a=b\"",
+            "needs-command is true",
+            "requirement 1: invalid regular expression",
+            "requirement 1: a pattern can contain only",
+            "requirement 2: expected before, or a pattern",
+            "requirement 2: expected a message",
+            "requirement 3: invalid version",
+            "requirement 3: unknown placeholder",
+        ];
+        assert_eq!(errors.len(), expected.len(), "{errors:#?}");
+        for (error, start) in errors.iter().zip(expected) {
+            let start = format!("invalid recipe app.yaml:3: adoption: {start}");
+            assert!(error.to_string().starts_with(&start), "{error}");
         }
     }
 

@@ -1,7 +1,7 @@
 //! Generates the list and the entries of `docs/reference/recipes.md` from the built-in recipes.
 
 use crate::workload::{Kind, Storage};
-use crate::{Recipe, built_in};
+use crate::{Adoption, Recipe, built_in};
 
 /// The markers around the generated part of the page.
 const MARKERS: (&str, &str) = (
@@ -65,7 +65,27 @@ fn entry(recipe: &Recipe) -> String {
         )
     }));
     paragraphs.extend(recipe.notes.map(|notes| notes.trim_end().to_owned()));
+    paragraphs.extend(adoption(&recipe.adoption));
     paragraphs.join("\n\n") + "\n\n"
+}
+
+fn adoption(adoption: &Adoption) -> Vec<String> {
+    let mut paragraphs = Vec::new();
+    if !adoption.env.is_empty() {
+        let names = code(adoption.env.keys().map(String::as_str));
+        paragraphs.push(format!("`kubesup adopt` sets {names} in the container."));
+    }
+    if adoption.needs_command {
+        let text = "The reload works only with the recipe's own command, which an adopted workload therefore needs.";
+        paragraphs.push(text.to_owned());
+    }
+    if !adoption.requirements.is_empty() {
+        let mut rows = vec!["| `kubesup adopt` stops with | Fix |\n|---|---|".to_owned()];
+        let messages = adoption.requirements.iter().map(|it| &it.message);
+        rows.extend(messages.map(|it| format!("| {} |", it.replacen("; ", " | ", 1))));
+        paragraphs.push(rows.join("\n"));
+    }
+    paragraphs
 }
 
 #[test]

@@ -150,6 +150,8 @@ impl Recipe {
     }
 
     /// Returns the recipe with all restart rules that this image needs. Without an image, any version is possible.
+    ///
+    /// A requirement of older versions refuses a workload, so it applies only if the tag proves such a version.
     #[must_use]
     pub fn for_version_of(mut self, image: Option<&str>) -> Recipe {
         if let Some(older) = self.older_versions_for(image) {
@@ -159,6 +161,9 @@ impl Recipe {
             self.restart_if_changed = Some(lines.join("\n"));
         }
         self.older_versions = None;
+        if let Some(version) = image.filter(|it| self.is_for(it)).and_then(image::version) {
+            self.adoption.set_version(&version);
+        }
         self
     }
 

@@ -65,17 +65,17 @@ fn settings(recipe: &Recipe) -> Vec<Problem> {
 
 fn older_versions(recipe: &Recipe) -> Option<String> {
     let older = recipe.older_versions.as_ref()?;
-    if image::parse_version(&older.before).is_none() {
-        let version = &older.before;
-        return Some(format!(
-            "invalid version {version:?}: expected numbers and dots, such as \"1.25\""
-        ));
-    }
     let rules_alone = Recipe {
         restart_if_changed: Some(older.restart_if_changed.clone()),
         ..Recipe::default()
     };
-    settings(&rules_alone).pop().map(|(_, reason)| reason)
+    invalid_version(&older.before).or_else(|| settings(&rules_alone).pop().map(|(_, it)| it))
+}
+
+fn invalid_version(text: &str) -> Option<String> {
+    let expected = "numbers and dots, such as \"1.25\"";
+    let is_invalid = image::parse_version(text).is_none();
+    is_invalid.then(|| format!("invalid version {text:?}: expected {expected}"))
 }
 
 fn adoption(recipe: &Recipe) -> Vec<String> {
@@ -94,8 +94,9 @@ fn adoption(recipe: &Recipe) -> Vec<String> {
                 .or_else(|| LinePattern::parse(&values.expand(text.trim_end())).err())
         });
         let mut found: Vec<_> = patterns.collect();
-        if requirement.patterns().next().is_none() {
-            found.push("expected a pattern under if or unless".to_owned());
+        found.extend(requirement.before.as_deref().and_then(invalid_version));
+        if requirement.before.is_none() && requirement.patterns().next().is_none() {
+            found.push("expected before, or a pattern under if or unless".to_owned());
         }
         if !requirement.message.contains("; ") {
             found.push("expected a message in the format \"CAUSE; FIX\"".to_owned());
