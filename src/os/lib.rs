@@ -1,4 +1,4 @@
-//! Operating system services: processes, files, standard output, logging, clocks and metrics.
+//! Operating system services: processes, files, requests to the program, standard output, logging, clocks and metrics.
 //!
 //! The modules that only the supervisor uses exist only on Linux. The others also build for macOS.
 
@@ -10,6 +10,7 @@ pub mod http_client;
 pub mod log;
 #[cfg(target_os = "linux")]
 pub mod metrics;
+pub mod probe;
 #[cfg(target_os = "linux")]
 pub mod process;
 pub mod stdio;

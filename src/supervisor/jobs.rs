@@ -25,6 +25,7 @@ use futures::stream::FuturesUnordered;
 use kubesup_lifecycle::exit::OutOfMemory;
 use kubesup_lifecycle::{Event, ExitCause};
 use kubesup_os::clock;
+use kubesup_os::probe::ProbeResult;
 use kubesup_os::process::{
     Copying, Exit, Occurrences, OomMonitor, ProcessSpec, Processes, Reaped, terminal,
 };
@@ -42,7 +43,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
 use super::disk::SpawnContext;
-use super::probe::ProbeResult;
 
 type JobFuture = Pin<Box<dyn Future<Output = (Hook, JobEnd)>>>;
 

@@ -15,7 +15,6 @@ mod memory;
 mod outputs;
 mod pending_starts;
 mod pod_ip;
-mod probe;
 mod publish;
 pub mod termination;
 mod user_toml;

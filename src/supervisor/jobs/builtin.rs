@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::Method;
 use kubesup_os::http_client::Response;
+use kubesup_os::probe::{self, ProbeResult};
 use kubesup_os::process::Processes;
 use kubesup_service::Service;
 use kubesup_settings::Hook;
@@ -17,7 +18,6 @@ use kubesup_state::ClusterState;
 use tokio::time::timeout;
 
 use super::{Jobs, credentials};
-use crate::probe::{self, ProbeResult};
 
 type BuiltinJob = Pin<Box<dyn Future<Output = ProbeResult>>>;
 

@@ -8,11 +8,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use http::{HeaderMap, Method, StatusCode, header};
-use kubesup_os::http_client::{self, Response};
 use kubesup_settings::supervision::{Host, Url};
 use kubesup_settings::{HealthCheck, private};
 use tokio::net::{TcpStream, UdpSocket};
 use tracing::debug;
+
+use crate::http_client::{self, Response};
 
 /// The hook exit status for a healthy program.
 const OK: i32 = 0;
@@ -26,13 +27,13 @@ const MAX_REQUESTS: usize = 10;
 
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ProbeResult {
+pub struct ProbeResult {
     /// The exit status of the equivalent hook.
-    pub(super) code: i32,
+    pub code: i32,
     /// The cause of a failure.
-    pub(super) reason: Option<String>,
+    pub reason: Option<String>,
     /// Whether the program has responded to a health check with an error status.
-    pub(super) is_error_response: bool,
+    pub is_error_response: bool,
 }
 
 /// A response that fails an HTTP check.
@@ -46,9 +47,8 @@ fn is_error_response(error: &io::Error) -> bool {
     status.is_some_and(|ErrorStatus(status)| *status != StatusCode::TOO_MANY_REQUESTS)
 }
 
-/// Returns a future that runs the configured health check, or `None` for an `exec` check. The lifecycle enforces the
-/// timeout.
-pub(super) fn probe(
+/// Returns a future that runs a health check, or `None` for an `exec` check. The caller enforces the timeout.
+pub fn probe(
     check: &HealthCheck,
     pod_ip: Option<IpAddr>,
 ) -> Option<impl Future<Output = ProbeResult> + use<>> {
@@ -186,7 +186,7 @@ fn redirect_target(from: &Url, address: IpAddr, headers: &HeaderMap) -> Option<U
 }
 
 /// Sends a request without a body to the program.
-pub(super) async fn request(
+pub async fn request(
     method: Method,
     url: &Url,
     authorization: Option<&str>,
@@ -372,9 +372,9 @@ mod tests {
             let begin = Instant::now();
             // Simulate the lifecycle timeout.
             while begin.elapsed() < Duration::from_secs(1) {
-                let before = kubesup_os::clock::thread();
+                let before = crate::clock::thread();
                 tokio::time::sleep(Duration::from_millis(10)).await;
-                longest = longest.max(kubesup_os::clock::thread().saturating_sub(before));
+                longest = longest.max(crate::clock::thread().saturating_sub(before));
             }
             // The thread also did not block while idle.
             assert!(begin.elapsed() < Duration::from_secs(5));
