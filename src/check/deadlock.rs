@@ -1,10 +1,10 @@
-//! Finds Pods in which kubesup and Kubernetes wait for each other.
+//! Finds Pods in which kubesup and Kubernetes wait for each other, and probes that test the wrong thing.
 
 use std::path::Path;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Probe;
-use kubesup_settings::Key;
+use kubesup_settings::{HealthCheck, Key};
 use kubesup_state::pod::probes::PATHS as PROBE_PATHS;
 use kubesup_state::{Replicas, pod};
 
@@ -17,6 +17,7 @@ const BLOCKING_PATHS: [&str; 3] = ["/services", "/census", "/readyz"];
 
 pub(crate) fn findings(target: &Target<'_>) -> Vec<Finding> {
     let mut findings = probes(target);
+    findings.extend(wrapped_readiness(target));
     findings.extend(min_members(target));
     findings
 }
@@ -54,7 +55,11 @@ fn probes(target: &Target<'_>) -> Vec<Finding> {
         let finding = if let Some(path) = pod::probes::socket_path(probe) {
             deadlock(path)?
         } else {
-            let path = probe.http_get.as_ref()?.path.as_ref()?.split('?').next()?;
+            let path = match pod::probes::wrapped_check(probe) {
+                Some(HealthCheck::Http(url)) => url.path,
+                _ => probe.http_get.as_ref()?.path.clone()?,
+            };
+            let path = path.split('?').next()?;
             let port = pod::probes::port(probe, container)?;
             let own_port = target.settings.listen_http?.port();
             if port == own_port {
@@ -71,6 +76,15 @@ fn probes(target: &Target<'_>) -> Vec<Finding> {
         Some(finding.with_key(target.subject.container_field(field)))
     };
     probes.into_iter().filter_map(finding).collect()
+}
+
+/// Reports a readiness probe that ignores a restart, as only a liveness probe should.
+fn wrapped_readiness(target: &Target<'_>) -> Option<Finding> {
+    pod::probes::wrapped_check(target.subject.manifest()?.readiness_probe.as_ref()?)?;
+    let text = "readinessProbe passes while kubesup restarts the program, so the Pod gets requests that it cannot serve";
+    let finding = Finding::new(Rule::ReadinessProbeCheck, text)
+        .with_suggestion(&["move the check to kubesup.dev/health-check, and probe /readyz"]);
+    Some(finding.with_key(target.subject.container_field("readinessProbe")))
 }
 
 /// Checks that the group can reach `min-members`.

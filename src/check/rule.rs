@@ -99,6 +99,7 @@ rules! {
     LeaderHealthCheck "leader-health-check" Warning "A leader has no health check, or one that only tests a port, so it keeps the Lease if its program hangs";
     LeaderCheckSetting "leader-check-setting" Warning "A leader has the `check` setting, which cannot test the leader's files on a follower";
     HostNetworkProbe "host-network-probe" Error "A Pod with `hostNetwork` has a probe on kubesup's port, where the kubesup of another Pod can respond";
+    ReadinessProbeCheck "readiness-probe-check" Error "A readiness probe runs `kubesup probe` with a check of the program, which passes while kubesup restarts the program";
     // The Pod never starts.
     NotInstalled "not-installed" Error "No init container provides the kubesup executable";
     UnwritableLink "unwritable-link" Error "The path of a link is a mount point or in a read-only volume, or a linked directory is on a read-only root file system";

@@ -1,4 +1,5 @@
-//! Routes that are available only on the control socket: control requests and the configuration document.
+//! Routes that are available only on the control socket: control requests, the configuration document and the facts for
+//! `kubesup probe`.
 
 use std::sync::Arc;
 use std::thread;
@@ -11,6 +12,7 @@ use http::{HeaderMap, Method, StatusCode};
 use kubesup_lifecycle::control::{ControlOutcome, ControlRequest, ControlResponse};
 use kubesup_render::package::{display, layers};
 use kubesup_service::snapshot::CurrentConfig;
+use kubesup_service::status_body::ProbeBody;
 use kubesup_settings::private::Audience;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
@@ -50,6 +52,7 @@ pub(super) fn routes(responses: Arc<Responses>, requests: mpsc::Sender<ControlMe
         .route("/v1/restart", act(ControlRequest::Restart))
         .route("/v1/reconfigure", act(ControlRequest::Reconfigure))
         .route("/v1/config/document", get(config))
+        .route("/v1/probe", get(probe))
         .with_state(Arc::new(ControlState {
             responses,
             requests,
@@ -101,6 +104,19 @@ async fn act(
     };
     let audience = state.responses.text_audience(Audience::Trusted, headers);
     reply::native(status, JSON, reply::json_for(audience, &response).into())
+}
+
+/// Unlike `/v1/status`, the response is never cached, because a stale result could get the container killed.
+async fn probe(State(state): Shared) -> reply::HttpResponse {
+    let snapshot = state.responses.snapshot();
+    let rendered = snapshot.config.as_ref().map(|it| &it.cluster_state.pod);
+    let pod = rendered.or(snapshot.observed.pod.as_deref());
+    let body = ProbeBody {
+        planned_downtime: snapshot.has_planned_downtime,
+        restart_count: snapshot.status.total_restarts,
+        pod_ip: pod.and_then(|pod| pod.ip.parse().ok()),
+    };
+    reply::native(StatusCode::OK, JSON, reply::json(&body))
 }
 
 /// Returns the current configuration. Merges the documents on a separate thread to avoid blocking supervision.

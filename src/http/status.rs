@@ -163,6 +163,7 @@ pub(super) fn body(
             failed: revisions.failed.map(revision),
         },
         rollout: snapshot.rollout.as_ref().map(|it| it.body.clone()),
+        longer_window: snapshot.longer_window.as_ref().map(ToString::to_string),
         warnings: truncate::lines(&snapshot.ignored_inputs()),
         watches: watches
             .into_iter()

@@ -40,6 +40,8 @@ pub(super) struct HealthChecks {
     pub(super) next: Option<Duration>,
     /// When the last check that passed began.
     pub(super) passed_since: Option<Duration>,
+    /// How long the last check took to pass, or [`Duration::MAX`] if it failed.
+    pub(super) time_to_pass: Duration,
     /// When the next regular check is due. An earlier check is an extra check, which can succeed but never counts as a
     /// failure.
     due: Duration,
@@ -117,10 +119,12 @@ impl HealthChecks {
         tolerance: Tolerance,
     ) -> Health {
         if result.is_passing() {
+            self.time_to_pass = now.saturating_sub(began);
             (self.failures, self.is_passing) = (0, Some(true));
             (self.paced, self.failing_since) = (PacedFailures::default(), None);
             return result;
         }
+        self.time_to_pass = Duration::MAX;
         self.is_passing = self.is_passing.map(|_| false);
         self.failing_since.get_or_insert(now);
         if now >= self.due {

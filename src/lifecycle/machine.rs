@@ -55,6 +55,8 @@ pub struct Lifecycle {
     starts: u64,
     /// The planned restart, with its permit once it may begin.
     restart_due: Option<(Option<RestartPermit>, TerminationReason)>,
+    /// When the planned downtime ends at the latest.
+    downtime_until: Option<Duration>,
     reconfigure: ReloadState,
     decisions: Decisions,
     /// The main process, from its spawn to its exit. It outlives [`RunState::Running`] during a drain and a stop.
@@ -217,6 +219,7 @@ impl Lifecycle {
             restarts: Restarts::default(),
             starts: 0,
             restart_due: None,
+            downtime_until: None,
             reconfigure: ReloadState::default(),
             decisions: Decisions::default(),
             process: None,
@@ -423,7 +426,7 @@ impl Lifecycle {
             process.checks =
                 HealthChecks::begin(now.mono + self.policy.settings.health_check_start_delay);
         } else {
-            self.health = Health::Ok;
+            (self.health, self.downtime_until) = (Health::Ok, None);
         }
         process.post_run_at = has_post_run.then_some(now.mono);
         // Handle the changes that arrived while `init` was running.
@@ -518,6 +521,7 @@ mod control;
 mod decisions;
 mod delivery;
 mod demotion;
+mod downtime;
 mod drain;
 mod exit;
 mod install;

@@ -58,6 +58,8 @@ pub struct Policy {
     /// The shortest grace period of this container's probes. A failed probe stops the container without deleting the
     /// Pod.
     pub probe_grace: Option<Duration>,
+    /// How long a restarted program may take to pass its first health check before a liveness probe counts again.
+    pub restart_timeout: Duration,
     /// Whether signals go to the main process or its process group.
     pub signal_target: SignalTarget,
     /// The package's stop signal.

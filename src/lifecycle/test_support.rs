@@ -20,6 +20,7 @@ impl Default for Policy {
             shutdown_timeout: None,
             grace: Duration::from_secs(30),
             probe_grace: None,
+            restart_timeout: Duration::from_secs(300),
             signal_target: SignalTarget::Group,
             stop_signal: None,
             declared_stop_signal: TERM,

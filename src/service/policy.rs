@@ -34,6 +34,9 @@ pub(super) fn policy(
         probe_grace: pod
             .and_then(|pod| pod.container.probe_grace)
             .map(Duration::from_secs),
+        restart_timeout: settings
+            .rollout_timeout
+            .max(pod.map_or_default(|pod| pod.container.probes.startup_time)),
         signal_target: settings.signal_target.unwrap_or_else(|| {
             match package.and_then(Package::run) {
                 Some(Run::Command(_)) => SignalTarget::Process,
@@ -133,6 +136,16 @@ mod tests {
         Package {
             metadata,
             ..Package::default()
+        }
+    }
+
+    #[test]
+    fn restart_gets_rollout_timeout_or_longer_time_of_first_start() {
+        for (startup, expected) in [(0, 300), (1800, 1800)] {
+            let mut pod = pod("a", None);
+            pod.container.probes.startup_time = Duration::from_secs(startup);
+            let timeout = policy(&settings(&[]), Some(&pod), None).restart_timeout;
+            assert_eq!(timeout.as_secs(), expected);
         }
     }
 

@@ -17,6 +17,7 @@ use kubesup_settings::Hook;
 use kubesup_settings::Settings;
 use kubesup_settings::paths::Paths;
 use kubesup_settings::truncate;
+use kubesup_state::pod::probes::LongerWindow;
 use kubesup_state::{ClusterState, ObservedState, RevisionId};
 
 use crate::RolloutStatus;
@@ -40,6 +41,10 @@ pub struct Snapshot {
     pub health_output: Option<Arc<[String; 2]>>,
     /// The lifecycle status.
     pub status: Status,
+    /// See [`Lifecycle::has_planned_downtime`](kubesup_lifecycle::Lifecycle::has_planned_downtime).
+    pub has_planned_downtime: bool,
+    /// The stability window, if a probe makes it longer than the setting.
+    pub longer_window: Option<LongerWindow>,
     /// The history.
     pub history: Arc<History>,
     /// The value for this Pod's role label, or `None` if kubesup does not manage the label.
@@ -144,6 +149,8 @@ impl Snapshot {
             && Arc::ptr_eq(&self.recent_secrets, &other.recent_secrets)
             && self.health_output == other.health_output
             && self.status == other.status
+            && self.has_planned_downtime == other.has_planned_downtime
+            && self.longer_window == other.longer_window
             && self.role == other.role
             && self.is_promoted == other.is_promoted
             && self.suitability_error == other.suitability_error

@@ -1,9 +1,10 @@
-//! Defines the bodies of `/v1/status`, `/v1/history` and errors for both the server and the CLI.
+//! Defines the bodies of `/v1/status`, `/v1/history`, `/v1/probe` and errors for both the server and the CLI.
 //!
 //! Missing status fields take their defaults, because the CLI may query a supervisor of another version. For the same
 //! reason, each enum is an [`OpenEnum`], which the schema describes as a string.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use kubesup_lifecycle::status::{Health, Phase};
@@ -66,6 +67,9 @@ pub struct StatusBody<C> {
     /// The rollout. Absent unless `rollout: canary` is in effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutBody>,
+    /// The length of the stability window and its cause, if a probe makes it longer than the setting. Otherwise absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longer_window: Option<String>,
     /// Warnings, for example about unknown annotations.
     pub warnings: Vec<String>,
     /// The watches on the API server.
@@ -83,6 +87,18 @@ pub struct StatusBody<C> {
 pub struct HistoryBody<C> {
     /// The entries, newest first.
     pub changes: Vec<C>,
+}
+
+/// The `/v1/probe` response of the control socket, which `kubesup probe CHECK` reads.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProbeBody {
+    /// Whether kubesup is restarting the program, so that a failed check does not count.
+    pub planned_downtime: bool,
+    /// The number of restarts of the main process, including planned restarts.
+    pub restart_count: u64,
+    /// The Pod's primary address, once it is known.
+    pub pod_ip: Option<IpAddr>,
 }
 
 /// The body of an error response on kubesup's native (non-Habitat) paths.

@@ -162,7 +162,12 @@ fn control_endpoints_are_not_served_over_tcp() {
     let dir = demo_package();
     let kubesup = demo(&dir).start();
     kubesup.wait_ready();
-    for path in ["/v1/restart", "/v1/reconfigure", "/v1/config/document"] {
+    for path in [
+        "/v1/restart",
+        "/v1/reconfigure",
+        "/v1/config/document",
+        "/v1/probe",
+    ] {
         for method in ["POST", "GET"] {
             let (status, _) = kubesup.send(method, path, b"").expect("a response");
             assert_eq!(status, 404, "{method} {path}");

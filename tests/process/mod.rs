@@ -6,6 +6,7 @@ mod graceful_stop;
 mod hang;
 mod health;
 mod hooks;
+mod liveness;
 mod output;
 mod reaping;
 mod restart;

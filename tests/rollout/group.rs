@@ -71,6 +71,8 @@ pub struct Group {
     pub annotations: Value,
     /// The volumes of the Pod template.
     pub volumes: Value,
+    /// The container of the Pod template.
+    pub container: Value,
     /// The additional arguments of new containers.
     pub arguments: &'static [&'static str],
     /// The revision of the last edit.
@@ -129,6 +131,7 @@ impl Group {
                 "kubesup.dev/drain-timeout": "0s",
             }),
             volumes: Value::Null,
+            container: json!({"name": "demo", "image": "demo"}),
             arguments: &[],
             latest: String::new(),
             may_read_workload: true,
@@ -273,7 +276,7 @@ impl Group {
                 "selector": {"matchLabels": labels},
                 "template": {
                     "metadata": {"labels": labels, "annotations": self.annotations},
-                    "spec": {"containers": [{"name": "demo", "image": "demo"}], "volumes": self.volumes},
+                    "spec": {"containers": [self.container], "volumes": self.volumes},
                 },
             },
         }));
@@ -326,7 +329,7 @@ impl Group {
         let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("demo-{hash}"), "uid": hash, "controller": true});
         self.namespace.put::<Pod>(json!({
             "metadata": {"name": name, "labels": labels, "annotations": self.annotations, "ownerReferences": [owner]},
-            "spec": {"nodeName": "node", "containers": [{"name": "demo", "image": "demo"}], "volumes": self.volumes},
+            "spec": {"nodeName": "node", "containers": [self.container], "volumes": self.volumes},
         }));
         let ip = format!("10.1.0.{}", number + 1);
         let status = json!({"phase": "Running", "podIP": ip, "podIPs": [{"ip": ip}]});

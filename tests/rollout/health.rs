@@ -240,3 +240,27 @@ fn program_with_workers_leaves_errors_quickly_and_may_pause() {
     site.group.edit("pausing");
     assert_outcome(&site.group.wait("3m"), 0, SUCCESS);
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn commands_name_probe_that_lengthens_window() {
+    const WINDOW: &str =
+        "3s instead of 1s, because the liveness probe of container demo can take 3s to fail";
+    let mut group = Group::empty();
+    group.container["livenessProbe"] =
+        json!({"tcpSocket": {"port": 80}, "periodSeconds": 1, "failureThreshold": 2});
+    group.deploy(1);
+    group.create_pod(0);
+    group.finish_update();
+    group.settle("Complete", "old");
+    group.edit("new");
+    let waited = group.wait("3m");
+    assert_outcome(&waited, 0, &format!("the stability window is {WINDOW}\n"));
+    assert_outcome(
+        &group.command(&["status"]),
+        0,
+        &format!("window    {WINDOW}\n"),
+    );
+    let status = group.kubesup(0).run_subcommand(&["status", "-o", "wide"]);
+    assert_outcome(&status, 0, &format!("window      {WINDOW}\n"));
+}

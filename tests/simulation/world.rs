@@ -218,6 +218,8 @@ pub enum Task {
     Land(usize),
     /// The scheduled change with this index happens.
     Scheduled(usize),
+    /// A slow program responds to the health check.
+    Respond(usize),
 }
 
 pub struct World {
@@ -481,6 +483,7 @@ impl World {
             let Some(container) = &pod.container else {
                 continue;
             };
+            add(pod.response_at, Task::Respond(index));
             add(self.harm_at(pod), Task::Harm(index));
             add(self.quirk_exit_at(pod), Task::QuirkExit(index));
             add(
@@ -565,6 +568,11 @@ impl World {
             }
             Task::Harm(index) => self.crash(index, 137, "OOMKilled"),
             Task::QuirkExit(index) => self.change(Change::Exit(index)),
+            Task::Respond(index) => {
+                self.pods[index].response_at = None;
+                self.check_health(index);
+                self.run_service(index);
+            }
             Task::Probe(index) => self.flip_readiness(index),
             Task::Start(index) => self.start_container(index),
             Task::Stop(index) => self.remove_pod(index),

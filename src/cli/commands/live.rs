@@ -8,6 +8,7 @@ mod history;
 mod local;
 mod locate;
 pub(super) mod output;
+mod probe;
 mod selection;
 mod supervisor;
 

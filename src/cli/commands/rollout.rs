@@ -15,6 +15,7 @@ mod unready;
 mod unready_tracker;
 mod wait;
 mod waiter;
+mod window;
 
 use arguments::{Action, Arguments};
 use kubesup_cluster::rollout::ErrorKind;

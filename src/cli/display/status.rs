@@ -1,6 +1,6 @@
 //! Formats supervisor status as a table, a detailed report or a restart preview.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -233,6 +233,14 @@ pub fn group(all: &[PodStatus], now: u64, width: Width, color: ColorMode) -> Str
         text.push_str(&cause_line(&cause, width, color));
         previous = pods;
     }
+    let windows = all
+        .iter()
+        .flatten()
+        .filter_map(|it| it.longer_window.as_ref());
+    for window in windows.collect::<BTreeSet<_>>() {
+        text.push('\n');
+        text.push_str(&labeled_line("window", window, Tone::Plain, width, color));
+    }
     text
 }
 
@@ -276,6 +284,9 @@ pub fn single(status: &Status, now: u64, width: Width, color: ColorMode) -> Stri
     }
     if let Some(line) = status.rollout.as_ref().map(rollout_summary) {
         add("rollout", &line, Tone::Plain);
+    }
+    if let Some(window) = &status.longer_window {
+        add("window", window, Tone::Plain);
     }
     if let Some(change) = status.last_changes.first().map(changes::parse) {
         let summary = format!(
@@ -420,6 +431,21 @@ mod tests {
         demo-1  yes    running  OK      self    aaa stable    failed    0
         demo-2  yes    running  OK      demo-1  aaa signaled  waiting   0
         ");
+    }
+
+    #[test]
+    fn longer_window_is_explained_once() {
+        let mut all = ["demo-0", "demo-1"].map(|pod| status(pod, "aaa"));
+        for status in &mut all {
+            status.longer_window = Some("31s instead of 10s".to_owned());
+        }
+        for text in [
+            single(&all[0], 1_100, Width::Narrow, ColorMode::None),
+            group(&all.map(Ok), 1_100, Width::Narrow, ColorMode::None),
+        ] {
+            let lines = text.matches("\nwindow      31s instead of 10s\n");
+            assert_eq!(lines.count(), 1, "{text}");
+        }
     }
 
     #[test]

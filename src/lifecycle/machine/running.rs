@@ -206,6 +206,7 @@ impl Lifecycle {
         let failures = checks.failures();
         if result.is_passing() {
             checks.passed_since = Some(ended.since);
+            self.end_downtime();
             self.release_signal(now);
         }
         let reason = (result != Health::Ok).then(|| end.describe_check(ended, now).into());

@@ -42,6 +42,7 @@ impl Lifecycle {
     ) {
         self.pid_since = now.wall;
         self.process = None;
+        self.begin_downtime_at_exit(now);
         // The exit is logged already, so do not log the health change.
         self.health = if self.has_check() {
             Health::Unknown
@@ -270,6 +271,7 @@ impl Lifecycle {
             self.kill(job, commands);
         }
         self.state = RunState::Finished;
+        self.end_downtime();
         self.close_all_decisions(code, commands);
         commands.push(Command::Finish { code });
     }
@@ -305,6 +307,9 @@ impl Lifecycle {
     ) {
         self.state = RunState::Stopping(then);
         let kill_at = self.kill_at(now);
+        if job == Hook::Run {
+            self.begin_downtime_at_stop(kill_at);
+        }
         if let Some(running) = self.jobs.get_mut(&job) {
             running.kill_at = Some(running.kill_at.map_or(kill_at, |at| at.min(kill_at)));
             commands.push(Command::Notify(Notice::Stopping {

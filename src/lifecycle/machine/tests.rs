@@ -6,6 +6,7 @@ mod confirmation;
 mod control;
 mod crashes;
 mod demotion;
+mod downtime;
 mod drain;
 mod health;
 mod install;

@@ -14,7 +14,7 @@ type Act = fn(&mut Lifecycle, Now, &mut Vec<Command>);
 
 /// The timers in execution order. Each timer sees the effects of the earlier timers.
 #[rustfmt::skip]
-const TIMERS: [(Due, Act); 12] = [
+const TIMERS: [(Due, Act); 13] = [
     (|it| it.kills().map(|(_, at)| at).min(), Lifecycle::kill_overdue),
     (Lifecycle::restart_at,                   Lifecycle::begin_restart),
     (Lifecycle::confirmation_deadline,        Lifecycle::end_confirmation),
@@ -27,6 +27,7 @@ const TIMERS: [(Due, Act); 12] = [
     (Lifecycle::backed_off_at,                Lifecycle::leave_backoff),
     (Lifecycle::install_at,                   |it, now, commands| it.install_or_start(false, now, commands)),
     (Lifecycle::cleanup_deadline,                     Lifecycle::on_cleanup_timeout),
+    (|it| it.downtime_until,                  |it, _, _| it.end_downtime()),
 ];
 
 impl Lifecycle {

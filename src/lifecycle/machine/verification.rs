@@ -63,6 +63,12 @@ impl Lifecycle {
         process.is_some_and(|it| it.checks.passed_since >= Some(since) || !self.has_check())
     }
 
+    /// Returns how long the last health check took to pass: [`Duration::MAX`] if it failed, and zero before the first.
+    pub fn last_check_time(&self) -> Duration {
+        let process = self.process.as_ref();
+        process.map_or_default(|it| it.checks.time_to_pass)
+    }
+
     /// Returns whether the program has responded with HTTP errors since just after the canary's last reload.
     pub fn is_harmed_by_reload(&self) -> bool {
         let process = self.process.as_ref();

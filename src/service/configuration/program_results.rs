@@ -127,6 +127,8 @@ impl Configuration {
         let is_accepted =
             both.is_some_and(|(loaded, accepted)| loaded.revision.has_same_content(accepted));
         let (window, timeout) = self.verification_times(facts);
+        let last_check = facts.program.last_check_time();
+        let slowest_check = self.verifier.slowest_check().max(last_check);
         let condition = self.program_condition(facts);
         let is_only_unready =
             condition == Condition::Starting && facts.program.condition() == Condition::Healthy;
@@ -138,7 +140,10 @@ impl Configuration {
             has_loaded: has_loaded && is_accepted,
             awaits_restart: self.awaits_restart || facts.program.wants_restart(),
             may_return: self.revisions.may_return(),
-            window,
+            window: self.window_after(slowest_check, facts),
+            slowest_check,
+            is_slow: condition == Condition::Healthy
+                && self.window_after(last_check, facts) > window,
             timeout,
             threshold: self.current.settings().health_check_threshold,
         };

@@ -9,7 +9,7 @@ use kubesup_render::package::{BasePackage, binds};
 use kubesup_rollout::{ConfigMapRevisionId, ReplayPhase};
 use kubesup_settings::paths::Paths;
 use kubesup_settings::{OnExit, Settings, truncate};
-use kubesup_state::pod::probes::ProbeTiming;
+use kubesup_state::pod::probes::{LongerWindow, ProbeTiming};
 use kubesup_state::{ClusterState, Inputs, Leader, ObservedState};
 
 use super::last_start::LastStart;
@@ -318,24 +318,38 @@ impl Configuration {
         }
     }
 
-    /// Returns the stability window, and the time that the program can take to become healthy.
+    /// Returns the stability window while the health checks pass in time, and the time that the program can take to
+    /// become healthy.
     pub(crate) fn verification_times(&self, facts: &Facts<'_>) -> (Duration, Duration) {
-        let settings = self.current.settings();
+        let timeout = if self.revisions.in_group() {
+            self.current.settings().rollout_timeout
+        } else {
+            STARTUP_TIMEOUT
+        };
+        (self.window_after(Duration::ZERO, facts), timeout)
+    }
+
+    /// Returns the length of a stability window whose slowest health check took this long to pass.
+    pub(super) fn window_after(&self, slowest_check: Duration, facts: &Facts<'_>) -> Duration {
+        let longer = self.longer_window_after(slowest_check, facts);
+        longer.map_or(self.current.settings().stability_window, |it| it.length)
+    }
+
+    /// Returns the current or next stability window, if a probe makes it longer than the setting.
+    pub(crate) fn longer_window(&self, facts: &Facts<'_>) -> Option<LongerWindow> {
+        self.longer_window_after(self.verifier.slowest_check(), facts)
+    }
+
+    fn longer_window_after(
+        &self,
+        slowest_check: Duration,
+        facts: &Facts<'_>,
+    ) -> Option<LongerWindow> {
         if !self.revisions.in_group() {
-            return (settings.stability_window, STARTUP_TIMEOUT);
+            return None;
         }
-        // The window must be long enough for each of the kubelet's probes to fail.
-        let longest = facts
-            .observed
-            .pod
-            .iter()
-            .flat_map(|pod| &pod.container.probes.all)
-            .filter(|probe| probe.tests_program(settings.listen_http))
-            .map(|probe| probe.time_to_fail)
-            .max()
-            .unwrap_or_default();
-        let timeout = settings.rollout_timeout;
-        (settings.stability_window.max(longest.min(timeout)), timeout)
+        let probes = &facts.observed.pod.as_ref()?.container.probes;
+        probes.longer_window(self.current.settings(), slowest_check)
     }
 
     /// Returns the readiness probe if it tests the program, and a rollout depends on it.

@@ -84,8 +84,12 @@ pub(crate) struct VerifierInput<'a> {
     pub(crate) awaits_restart: bool,
     /// Whether the program passes its own checks, and the kubelet's verdict cannot be read. This suspends the timeout.
     pub(crate) awaits_kubelet: bool,
-    /// How long the program must stay healthy.
+    /// How long the program must stay healthy, given `slowest_check`.
     pub(crate) window: Duration,
+    /// The longest time that the last health check, or another one in the window, took to pass.
+    pub(crate) slowest_check: Duration,
+    /// Whether the last health check passed, but too late for a probe with the same request.
+    pub(crate) is_slow: bool,
     /// How long the program can take to become healthy.
     pub(crate) timeout: Duration,
     /// The number of failed health checks that make the program unhealthy.
@@ -99,6 +103,25 @@ struct Loaded {
     at: Duration,
     /// The number of failed health checks that preceded the change.
     earlier_failures: u32,
+}
+
+/// A stability window that has begun.
+#[derive(Debug, Clone, Copy)]
+struct Window {
+    start: Duration,
+    end: Duration,
+    slowest_check: Duration,
+}
+
+impl Window {
+    /// Returns the window from `start`, with the length that its health checks require.
+    fn since(start: Duration, input: VerifierInput<'_>) -> Window {
+        Window {
+            start,
+            end: start + input.window,
+            slowest_check: input.slowest_check,
+        }
+    }
 }
 
 /// The time limit for becoming healthy.
@@ -142,8 +165,9 @@ pub(crate) struct Verifier {
     wants_check: bool,
     /// The number of consecutive failed reloads that began after the change, and the last error.
     reload_failures: Option<(u32, ReloadError)>,
-    /// The end of the stability window, once it has begun.
-    window_end: Option<Duration>,
+    window: Option<Window>,
+    /// See [`VerifierInput::is_slow`].
+    is_slow: bool,
     /// Whether the window has ended, but a health check that was due during the window has no result yet.
     awaits_check: bool,
     /// When the program must be healthy.
@@ -218,6 +242,11 @@ impl Verifier {
         self.is_verified
     }
 
+    /// Returns the longest time that a health check in the current window took to pass, or zero outside a window.
+    pub(crate) fn slowest_check(&self) -> Duration {
+        self.window.map_or_default(|it| it.slowest_check)
+    }
+
     /// Returns whether the program has exited during the attempt, and has not passed the stability window since.
     pub(crate) fn has_exited(&self) -> bool {
         self.last_exit.is_some()
@@ -230,7 +259,7 @@ impl Verifier {
 
     /// Records an unexpected exit. The window begins again when the program is healthy.
     pub(crate) fn exited(&mut self, error: RevisionError) {
-        self.window_end = None;
+        self.window = None;
         self.exits = self.exits.saturating_add(1);
         // The process may be older than the attempt. A restart after failed health checks is a matter of health.
         let has_change = self.has_begun_loading || self.loaded.is_some() || !self.awaits_health();
@@ -327,22 +356,24 @@ impl Verifier {
         } else {
             ProgramState::Undecided
         };
+        self.is_slow = input.is_slow;
+        self.window = self.window.map(|it| Window::since(it.start, input));
         // One process must pass the whole window, because a restart also resets a slow failure, such as a memory leak.
         if is_down || warns || input.program.condition() == Condition::Starting {
-            self.window_end = None;
+            self.window = None;
         }
         let is_awaited = is_written && self.awaits_health();
         if !is_healthy || warns || is_awaited || (self.is_verified && self.exits == 0) {
             return;
         }
-        let end = *self.window_end.get_or_insert(now + input.window);
+        let end = self.window.get_or_insert(Window::since(now, input)).end;
         // The last result can precede the change, and a change that makes the check hang must not pass.
         self.awaits_check = end <= now && input.program.check_due().is_some_and(|due| due < end);
         if now < end || self.awaits_check {
             return;
         }
         (self.is_verified, self.exits) = (true, 0);
-        (self.window_end, self.last_exit) = (None, None);
+        (self.window, self.last_exit) = (None, None);
         if is_written {
             self.reach(ProgramMilestone::Verified);
         }
@@ -401,6 +432,8 @@ impl Verifier {
         match milestone {
             ProgramMilestone::Begun | ProgramMilestone::Written => Report::Pending,
             _ if self.warning.deadline.is_some() => Report::Pending,
+            // The kubelet may be counting failures, so the member keeps its slot.
+            ProgramMilestone::Healthy if self.is_slow => Report::Pending,
             ProgramMilestone::Healthy => Report::Healthy,
             ProgramMilestone::Verified => Report::Verified,
         }
@@ -410,7 +443,7 @@ impl Verifier {
     pub(crate) fn next_deadline(&self, now: Duration) -> Option<Duration> {
         let loaded = self.loaded.map(|it| it.at).filter(|at| now < *at);
         let is_waiting = self.state == ProgramState::Healthy && !self.awaits_check;
-        let window_end = self.window_end.filter(|_| is_waiting);
+        let window_end = self.window.map(|it| it.end).filter(|_| is_waiting);
         let deadline = if self.health_error.is_none() {
             self.deadline.and_then(Deadline::at)
         } else {

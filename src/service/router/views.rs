@@ -106,6 +106,8 @@ impl Service {
             recent_secrets: Arc::clone(self.secrets.recent()),
             health_output: None,
             status: self.lifecycle.status(),
+            has_planned_downtime: self.lifecycle.has_planned_downtime(),
+            longer_window: configuration.longer_window(&self.facts()),
             history: self.recorder.published(),
             role: self.role(),
             is_promoted: self.leadership.promoted_at().is_some(),

@@ -1,21 +1,27 @@
-//! Describes the kubelet's probes of this Pod.
+//! Describes the kubelet's probes of this Pod, and their effect on the stability window.
 
+mod request;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Container, Pod, Probe};
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use kubesup_settings::Listen;
+use kubesup_settings::{Listen, Settings};
 
-/// The paths that kubesup provides for probes.
-pub const PATHS: [&str; 2] = ["/readyz", "/livez"];
+use self::request::Request;
+pub use self::request::{DEFAULT_TIMEOUT, PATHS, port, socket_path, wrapped_check};
 
 /// The probes of a Pod. Omitted fields have the defaults of the Kubernetes API.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Probes {
     /// The readiness probe of this container.
     pub readiness: Option<ProbeTiming>,
+    /// How long the startup probe, or the initial delay of the liveness probe, lets this container take to start.
+    pub startup_time: Duration,
     /// The readiness and liveness probes of all containers.
-    pub all: Vec<ProbeTiming>,
+    all: Vec<ContainerProbe>,
 }
 
 /// The time that a probe needs to reach a verdict.
@@ -36,25 +42,128 @@ enum ProbeTarget {
     Other,
 }
 
+/// A readiness or liveness probe of any container.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct ContainerProbe {
+    container: String,
+    kind: ProbeKind,
+    timing: ProbeTiming,
+    /// The request, if the probe belongs to kubesup's container and a health check can express it.
+    request: Option<Request>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ProbeKind {
+    Readiness,
+    /// The Pod stays ready, and the container gets no signal, until its `preStop` hook has ended.
+    Liveness {
+        pre_stop: Duration,
+    },
+}
+
+/// A stability window that waits for the kubelet's verdict on a probe. The text has its length and its cause.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LongerWindow {
+    /// The length of the window.
+    pub length: Duration,
+    /// The `stability-window` setting.
+    setting: Duration,
+    container: String,
+    kind: ProbeKind,
+    time_to_fail: Duration,
+    /// Whether the probe counts only because a health check with the same request was not good enough for it.
+    follows_bad_check: bool,
+}
+
 impl Probes {
     /// Returns the probes of a Pod in which kubesup runs in the container `own`.
-    pub(super) fn of(pod: &Pod, own: &Container) -> Probes {
+    pub fn of(pod: &Pod, own: &Container) -> Probes {
         let all = super::containers(pod).flat_map(|container| {
-            let timing = move |probe| ProbeTiming::of(probe, container, own);
-            let mut liveness = container.liveness_probe.as_ref().map(timing);
-            // The Pod stays ready, and the container gets no signal, until its `preStop` hook has ended.
-            if let Some(liveness) = &mut liveness {
-                liveness.time_to_fail += pre_stop_duration(container).unwrap_or_default();
-            }
-            container.readiness_probe.iter().map(timing).chain(liveness)
+            let pre_stop = pre_stop_duration(container).unwrap_or_default();
+            let probes = [
+                (ProbeKind::Readiness, &container.readiness_probe),
+                (ProbeKind::Liveness { pre_stop }, &container.liveness_probe),
+            ];
+            probes.into_iter().filter_map(move |(kind, probe)| {
+                let probe = probe.as_ref()?;
+                Some(ContainerProbe {
+                    container: container.name.clone(),
+                    kind,
+                    timing: ProbeTiming::of(probe, container, own),
+                    request: Request::of(probe, container).filter(|_| container.name == own.name),
+                })
+            })
         });
         Probes {
             readiness: own
                 .readiness_probe
                 .as_ref()
                 .map(|probe| ProbeTiming::of(probe, own, own)),
+            startup_time: startup_time(own),
             all: all.collect(),
         }
+    }
+
+    /// Returns the stability window of a rollout, if a probe needs longer than the setting to fail.
+    ///
+    /// A probe that makes the same request as the health check does not count while every check in the window passes
+    /// within that probe's timeout. After any other check, only the kubelet knows whether the probe fails.
+    /// `slowest_check` is the longest time that a check took to pass, and [`Duration::MAX`] after a failure.
+    pub fn longer_window(
+        &self,
+        settings: &Settings,
+        slowest_check: Duration,
+    ) -> Option<LongerWindow> {
+        let time_limit = |probe: &ContainerProbe| {
+            let request = probe.request.as_ref()?;
+            request.time_limit_for(settings.health_check.as_ref()?)
+        };
+        let probe = (self.all.iter())
+            .filter(|probe| probe.timing.tests_program(settings.listen_http))
+            .filter(|probe| time_limit(probe).is_none_or(|limit| slowest_check >= limit))
+            .max_by_key(|probe| probe.time_to_fail())?;
+        let length = probe.time_to_fail().min(settings.rollout_timeout);
+        (length > settings.stability_window).then(|| LongerWindow {
+            length,
+            setting: settings.stability_window,
+            container: probe.container.clone(),
+            kind: probe.kind,
+            time_to_fail: probe.time_to_fail(),
+            follows_bad_check: time_limit(probe).is_some(),
+        })
+    }
+}
+
+impl ContainerProbe {
+    /// Returns the longest time between a failure of the program and its effect on the Pod's readiness.
+    fn time_to_fail(&self) -> Duration {
+        match self.kind {
+            ProbeKind::Readiness => self.timing.time_to_fail,
+            ProbeKind::Liveness { pre_stop } => self.timing.time_to_fail + pre_stop,
+        }
+    }
+}
+
+impl fmt::Display for LongerWindow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, hook) = match self.kind {
+            ProbeKind::Readiness => ("readiness", ""),
+            ProbeKind::Liveness { pre_stop } if pre_stop.is_zero() => ("liveness", ""),
+            ProbeKind::Liveness { .. } => ("liveness", ", including the preStop hook"),
+        };
+        write!(
+            f,
+            "{:?} instead of {:?}, because ",
+            self.length, self.setting
+        )?;
+        if self.follows_bad_check {
+            f.write_str("a health check failed or was slow, and ")?;
+        }
+        write!(
+            f,
+            "the {kind} probe of container {} can take {:?} to fail{hook}",
+            self.container, self.time_to_fail
+        )
     }
 }
 
@@ -66,12 +175,9 @@ impl ProbeTiming {
         } else {
             port(probe, container).map_or(ProbeTarget::Other, ProbeTarget::Port)
         };
-        let timeout = seconds(probe.timeout_seconds, 1);
-        let interval = seconds(probe.period_seconds, 10).max(timeout);
-        let failures = probe.failure_threshold.map_or(3, i32::unsigned_abs);
         ProbeTiming {
             target,
-            time_to_fail: interval.saturating_mul(failures) + timeout,
+            time_to_fail: time_to_fail(probe),
         }
     }
 
@@ -83,6 +189,21 @@ impl ProbeTiming {
             ProbeTarget::Other => true,
         }
     }
+}
+
+fn time_to_fail(probe: &Probe) -> Duration {
+    let timeout = request::timeout(probe);
+    let interval = seconds(probe.period_seconds, 10).max(timeout);
+    let failures = probe.failure_threshold.map_or(3, i32::unsigned_abs);
+    interval.saturating_mul(failures) + timeout
+}
+
+/// Returns how long the kubelet ignores the liveness probe of a container that is starting.
+fn startup_time(container: &Container) -> Duration {
+    let delay = |probe: &Probe| seconds(probe.initial_delay_seconds, 0);
+    let startup =
+        (container.startup_probe.as_ref()).map_or_default(|it| delay(it) + time_to_fail(it));
+    startup.max(container.liveness_probe.as_ref().map_or_default(delay))
 }
 
 /// Returns the duration of a `preStop` hook. Assumes the default grace period for an action other than `sleep`.
@@ -97,68 +218,4 @@ fn pre_stop_duration(container: &Container) -> Option<Duration> {
 
 fn seconds(field: Option<i32>, default: u32) -> Duration {
     Duration::from_secs(field.map_or(default, i32::unsigned_abs).into())
-}
-
-/// Returns the port number of an HTTP or TCP probe.
-pub fn port(probe: &Probe, container: &Container) -> Option<u16> {
-    let http = probe.http_get.as_ref().map(|get| &get.port);
-    let number = match http.or(probe.tcp_socket.as_ref().map(|socket| &socket.port))? {
-        IntOrString::Int(number) => *number,
-        IntOrString::String(name) => *super::ports(container).get(name)?,
-    };
-    u16::try_from(number).ok()
-}
-
-/// Returns the path that a probe requests through the control socket, if it runs `kubesup probe PATH`.
-pub fn socket_path(probe: &Probe) -> Option<&str> {
-    match probe.exec.as_ref()?.command.as_deref()? {
-        [program, command, arguments @ ..]
-            if program.rsplit('/').next() == Some("kubesup") && command == "probe" =>
-        {
-            let mut arguments = arguments.iter().map(String::as_str);
-            arguments.find(|argument| PATHS.contains(argument))
-        }
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn probe_command_tests_kubesup_only_in_own_container() {
-        let probed = |name, command: &[&str]| json!({"name": name, "readinessProbe": {"exec": {"command": command}}});
-        let kubesup = ["/kubesup/kubesup", "probe", "/readyz"];
-        for (own, expected) in [
-            (probed("a", &kubesup), [false, true]),
-            (probed("a", &["agent", "probe", "/readyz"]), [true, true]),
-        ] {
-            let pod = json!({"spec": {"containers": [own, probed("b", &kubesup)]}});
-            let pod = serde_json::from_value(pod).expect("a Pod");
-            let all = Probes::of(&pod, &serde_json::from_value(own).expect("a container")).all;
-            let found: Vec<_> = all.iter().map(|it| it.tests_program(None)).collect();
-            assert_eq!(found, expected);
-        }
-    }
-
-    #[test]
-    fn pre_stop_hook_delays_only_liveness_verdict() {
-        for (hook, liveness) in [
-            (json!(null), 31),
-            (json!({"sleep": {"seconds": 5}}), 36),
-            (json!({"exec": {"command": ["sleep", "15"]}}), 61),
-            (json!({"httpGet": {"port": 80}}), 61),
-        ] {
-            let pod = json!({"spec": {"terminationGracePeriodSeconds": 300, "containers": [{
-                "name": "a", "readinessProbe": {}, "livenessProbe": {}, "lifecycle": {"preStop": hook},
-            }]}});
-            let pod = serde_json::from_value(pod).expect("a Pod");
-            let all = Probes::of(&pod, &Container::default()).all;
-            let times: Vec<_> = all.iter().map(|it| it.time_to_fail.as_secs()).collect();
-            assert_eq!(times, [31, liveness], "{hook}");
-        }
-    }
 }

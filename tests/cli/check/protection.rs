@@ -501,6 +501,8 @@ fn host_network_needs_probes_without_kubesup_port() {
         ("9631", readiness, &exec("/readyz"), None),
         ("9631", liveness, &exec("/livez"), None),
         ("none", liveness, &exec("/readyz"), Some("probe-deadlock")),
+        ("9631", liveness, &exec("'tcp://pod-ip:53'"), None),
+        ("9631", liveness, &exec("'tcp://pod-ip:9631'"), error),
     ] {
         let env = format!("env: [{{name: KUBESUP_LISTEN_HTTP, value: '{listen}'}}]");
         let manifests = with_field(&with_field(&shared, &env), &format!("{field}: {{{probe}}}"));
@@ -523,6 +525,35 @@ fn sidecar_may_have_startup_probe_on_readyz() {
         &manifests.replace("startupProbe", "livenessProbe"),
         &[("probe-deadlock", "containers[demo].livenessProbe")],
     );
+}
+
+#[test]
+fn wrapped_probe_is_checked_like_its_request() {
+    for (field, check, rule) in [
+        ("livenessProbe", "http://pod-ip:8080/", None),
+        ("livenessProbe", "exec:get /readyz", None),
+        (
+            "livenessProbe",
+            "http://pod-ip:9631/readyz",
+            Some("probe-deadlock"),
+        ),
+        (
+            "livenessProbe",
+            "http://pod-ip:8080/livez",
+            Some("probe-port"),
+        ),
+        (
+            "readinessProbe",
+            "tcp://pod-ip:8080",
+            Some("readiness-probe-check"),
+        ),
+    ] {
+        let probe =
+            format!("{field}: {{exec: {{command: [kubesup, probe, --timeout, 1s, '{check}']}}}}");
+        let key = format!("containers[demo].{field}");
+        let manifests = with_field(GOOD, &probe);
+        assert_findings(&manifests, rule.map(|rule| (rule, key.as_str())).as_slice());
+    }
 }
 
 #[test]

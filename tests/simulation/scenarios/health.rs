@@ -7,7 +7,7 @@ use kubesup_rollout::RolloutPhase::{Complete, Failed};
 use super::assert_errors;
 use crate::secs;
 use crate::world::Edit::{New, Old, SlowlyHarmful, Unhealthy};
-use crate::world::{Change, Quirk, Reload, SETUP, Setup, World};
+use crate::world::{Change, ProbeTarget, Quirk, Reload, SETUP, Setup, World};
 
 const HTTP: (&str, &str) = ("health-check", "http://:80/");
 
@@ -172,4 +172,65 @@ fn large_group_tolerates_outage_and_pause_but_not_errors() {
     check_short_outages(LARGE);
     check_harmful_reload(LARGE);
     check_pause(LARGE);
+}
+
+/// Returns a stable group whose probe makes the same request as the health check, and needs 30 seconds to fail.
+fn probed_like_health_check(replicas: usize) -> World {
+    let mut world = World::cold(Setup {
+        replicas,
+        annotations: &[("health-check", "http://pod-ip:80/")],
+        probe_target: ProbeTarget::Program,
+        probe: secs(30),
+        timeout: secs(60),
+        ..PROJECT
+    });
+    world.log.enable();
+    world.assert_settles(Complete, Old);
+    world.setup.probe = secs(28);
+    world
+}
+
+#[test]
+fn probe_with_same_request_does_not_lengthen_window() {
+    let mut world = probed_like_health_check(3);
+    world.change(Change::Edit(New));
+    // With the probe's time, the two windows alone would take 62 seconds.
+    world.assert_gate_exits(35, Complete);
+}
+
+#[test]
+fn edit_too_slow_for_probe_stops_at_canary() {
+    for replicas in [1, 3] {
+        let mut world = probed_like_health_check(replicas);
+        world.set_quirk(Some(Quirk::RespondsSlowly));
+        world.change(Change::Edit(New));
+        world.advance(secs(200), |it| it.gate() == Failed && it.all_run(Old));
+        assert_eq!(world.gate(), Failed);
+        assert_eq!(world.log.selectors(New).len(), 1);
+    }
+}
+
+#[test]
+fn edit_too_slow_for_probe_after_canary_is_rolled_back() {
+    let mut world = probed_like_health_check(3);
+    world.change(Change::Edit(New));
+    world.within(30, |it| has_loaded(it, New));
+    for pod in world.pods.iter_mut().filter(|it| it.loaded() == Some(Old)) {
+        pod.quirk = Some(Quirk::RespondsSlowly);
+    }
+    world.advance(secs(200), |it| it.gate() == Failed && it.all_run(Old));
+    assert_eq!(world.gate(), Failed);
+    assert_eq!(world.log.selectors(New).len(), 2);
+}
+
+#[test]
+fn slow_responses_that_probe_tolerates_only_delay_edit() {
+    let mut world = probed_like_health_check(3);
+    world.set_quirk(Some(Quirk::RespondsSlowly));
+    world.change(Change::Edit(New));
+    world.within(30, |it| has_loaded(it, New));
+    world.run(20);
+    assert_eq!(world.log.selectors(New).len(), 1);
+    world.set_quirk(None);
+    world.assert_gate_exits(45, Complete);
 }

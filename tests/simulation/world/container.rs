@@ -384,6 +384,9 @@ impl World {
             }
             Hook::HealthCheck | Hook::Suitability if self.pods[index].is_hung() => {}
             Hook::HealthCheck if self.pods[index].warns() => self.end_health_check(index, 1),
+            Hook::HealthCheck if self.pods[index].responds_slowly() => {
+                self.pods[index].response_at = Some(self.now + Duration::from_secs(2));
+            }
             Hook::HealthCheck => self.check_health(index),
             Hook::Suitability => self.end_suitability(index, 0),
             _ => panic!("the package has no hook {job:?}"),
@@ -423,7 +426,7 @@ impl World {
         }
     }
 
-    fn check_health(&mut self, index: usize) {
+    pub(super) fn check_health(&mut self, index: usize) {
         let pod = &self.pods[index];
         let responds = pod.loaded().is_some() && !pod.pauses(self.now);
         let works = responds && self.works(pod);

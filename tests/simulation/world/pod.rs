@@ -44,6 +44,8 @@ pub struct Pod {
     pub serving: Option<bool>,
     /// When the endpoint's condition changes.
     pub probe_at: Option<Duration>,
+    /// When a slow program responds to the health check.
+    pub response_at: Option<Duration>,
     pub starts_at: Option<Duration>,
     pub stops_at: Option<Duration>,
     pub crashes: u32,
@@ -133,6 +135,7 @@ impl World {
             container: None,
             serving: None,
             probe_at: None,
+            response_at: None,
             starts_at: (template.image != Image::Missing).then(|| self.now + secs(1)),
             stops_at: None,
             crashes: 0,
@@ -238,7 +241,7 @@ impl World {
                         (it.has_passed_last_check || is_tolerated()) && !it.is_leaving
                     })
             }
-            ProbeTarget::Program => self.works(pod),
+            ProbeTarget::Program => self.works(pod) && !pod.responds_slowly(),
             ProbeTarget::Port => pod.loaded().is_some(),
         }
     }

@@ -28,11 +28,17 @@ pub enum Quirk {
     LosesReload,
     /// The program accepts no health check for 3 seconds after it has reloaded `New`.
     Pauses,
+    /// With `New`, the program responds within the timeout of a health check, but not within that of a probe.
+    RespondsSlowly,
 }
 
 impl Pod {
     pub(super) fn warns(&self) -> bool {
         self.quirk == Some(Quirk::Warns) && self.loaded() == Some(Edit::New)
+    }
+
+    pub(super) fn responds_slowly(&self) -> bool {
+        self.quirk == Some(Quirk::RespondsSlowly) && self.loaded() == Some(Edit::New)
     }
 
     pub(super) fn has_lost_reload(&self) -> bool {

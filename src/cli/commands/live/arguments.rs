@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_lifecycle::control::ControlRequest;
 use kubesup_service::history::ChangeAction;
-use kubesup_settings::duration;
+use kubesup_settings::{HealthCheck, duration};
 use kubesup_state::pod::probes;
 
 use crate::commands::run::ClusterFlags;
@@ -75,6 +75,13 @@ pub enum Subcommand {
     Config(&'static str),
     /// Request the path of a probe.
     Probe(String),
+    /// Test the program, unless kubesup is restarting it.
+    ProbeProgram {
+        /// The request or the command.
+        check: HealthCheck,
+        /// How long the check may take.
+        timeout: Duration,
+    },
     /// Send a control request.
     Control {
         /// The request.
@@ -187,14 +194,18 @@ pub(in crate::commands) enum LiveCommand {
         #[command(flatten)]
         query: QueryFlags,
     },
-    /// Test readiness or liveness without a port, for the probes of a Pod with hostNetwork
+    /// Test kubesup or the program, as the command of an exec probe
     #[command(after_help = help("0 if the probe passes, 1 if it fails, 2 if the supervisor cannot be queried", &[
-        ("Test whether the program is ready", "kubesup probe /readyz"),
+        ("Test whether the program is ready, without using kubesup's port", "kubesup probe /readyz"),
+        ("Test whether the program is alive, but pass while kubesup restarts it", "kubesup probe --timeout 2s http://pod-ip:8080/healthz"),
     ]))]
     Probe {
-        /// Endpoint of the HTTP API
-        #[arg(value_parser = probes::PATHS)]
-        path: String,
+        #[arg(help = "/readyz, /livez, or a liveness check of the program: \
+                      http[s]://pod-ip:PORT/PATH, tcp://pod-ip:PORT or exec:COMMAND")]
+        check: String,
+        /// Timeout for a check of the program [default: 1s]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        timeout: Option<Duration>,
         #[command(flatten)]
         location: SocketLocation,
     },
@@ -311,6 +322,24 @@ fn named(names: Vec<String>) -> Result<PodSelection, Vec<String>> {
     Ok(PodSelection::Workload(reference))
 }
 
+/// Parses the arguments of `kubesup probe`.
+fn probe(check: String, timeout: Option<Duration>) -> Result<Subcommand, String> {
+    match (probes::PATHS.contains(&check.as_str()), timeout) {
+        (true, None) => Ok(Subcommand::Probe(check)),
+        (true, Some(_)) => Err(format!(
+            "--timeout applies only to a check of the program, not to {check}"
+        )),
+        (false, _) if check.starts_with('/') => Err(format!(
+            "invalid path {check:?}: expected /readyz or /livez; to test the program, use http://pod-ip:PORT/PATH"
+        )),
+        (false, Some(Duration::ZERO)) => Err("--timeout must be longer than 0s".to_owned()),
+        (false, _) => Ok(Subcommand::ProbeProgram {
+            check: HealthCheck::parse(&check)?,
+            timeout: timeout.unwrap_or(probes::DEFAULT_TIMEOUT),
+        }),
+    }
+}
+
 impl LiveCommand {
     pub(in crate::commands) fn into_arguments(self) -> Result<Arguments, Vec<String>> {
         let show_output = match &self {
@@ -349,7 +378,14 @@ impl LiveCommand {
                     },
                 )
             }
-            Self::Probe { path, location } => (location, Subcommand::Probe(path)),
+            Self::Probe {
+                check,
+                timeout,
+                location,
+            } => (
+                location,
+                probe(check, timeout).map_err(|error| vec![error])?,
+            ),
             Self::Restart { dry_run, control } if dry_run => {
                 (control.location, Subcommand::RestartPreview)
             }

@@ -8,9 +8,9 @@ use kubesup_settings::printable;
 
 use super::arguments::{Output, Subcommand};
 use super::disclosure::print_advice;
-use super::history;
 use super::output::{color_mode, document, now, print_escaped};
 use super::supervisor::Supervisor;
+use super::{history, probe};
 use crate::commands::failure::{EXIT_FAILURE, Failure, print_error};
 use crate::commands::inspect::print;
 use crate::display::table::ColorMode;
@@ -29,7 +29,10 @@ pub(super) async fn run(supervisor: &Supervisor, subcommand: Subcommand) -> Resu
             filter,
         } => history::show(supervisor, output, follow, &filter).await,
         Subcommand::Config(displayed) => config(supervisor, displayed).await,
-        Subcommand::Probe(path) => probe(supervisor, &path).await,
+        Subcommand::Probe(path) => probe::endpoint(supervisor, &path).await,
+        Subcommand::ProbeProgram { check, timeout } => {
+            probe::program(supervisor, &check, timeout).await
+        }
         Subcommand::Control { control, timeout } => {
             send_control(supervisor, control, timeout).await
         }
@@ -77,17 +80,6 @@ async fn config(supervisor: &Supervisor, displayed: &'static str) -> Result<i32,
         .await?;
     print(&response.text().await?)?;
     Ok(0)
-}
-
-/// Prints only the result, because the kubelet copies the output to an Event, and the reasons can be private.
-async fn probe(supervisor: &Supervisor, path: &str) -> Result<i32, Failure> {
-    if supervisor.get(path).await?.is_ok() {
-        print("ok\n")?;
-        return Ok(0);
-    }
-    Err(Failure::Unsuccessful(format!(
-        "{path} failed; run kubesup status to see the cause"
-    )))
 }
 
 async fn send_control(

@@ -16,6 +16,7 @@ use super::changed_keys::{self, ChangedKeys};
 use super::progress::{LONG_WAIT, POLL_INTERVAL};
 use super::step::{Obstacle, Step};
 use super::unready::UnreadyPod;
+use super::window;
 use crate::commands::group_target::PodSettings;
 use crate::commands::live::arguments::Output;
 use crate::display::table::{ColorMode, plain, table};
@@ -145,6 +146,10 @@ impl Report {
         let mut lines = self.warning_lines();
         lines.extend(self.unusual_canary());
         lines.extend(self.restart_cause());
+        if self.phase() == RolloutPhase::Progressing {
+            let window = self.longer_window();
+            lines.extend(window.map(|it| format!("the stability window is {it}")));
+        }
         if let Some(pod) = &self.details.unready
             && elapsed >= pod.diagnosis.condition.normal_duration()
         {
@@ -158,6 +163,17 @@ impl Report {
         }
         lines.push(self.progress());
         lines
+    }
+
+    /// Returns the length of the members' stability window and its cause, if it is longer than the setting.
+    fn longer_window(&self) -> Option<String> {
+        // The Pods of the previous template can have another setting.
+        if matches!(self.summary.waiting, Some(Wait::Update(..))) {
+            return None;
+        }
+        let rows = self.summary.members.iter().filter_map(|it| it.row);
+        let length = rows.map(|row| row.settings.stability_window).max()?;
+        window::explain(length, &self.owner.object()?.pod)
     }
 
     /// Returns the setting because of which the latest revision restarts the programs.
@@ -421,6 +437,7 @@ impl Report {
                 }
             }
         }
+        lines.extend(self.longer_window().map(|it| format!("window    {it}")));
         if self.is_large {
             lines.push(format!("pods      {}", self.counts()));
         }
@@ -505,6 +522,7 @@ impl Report {
             "promoted": group.is_some_and(|group| group.stage == Stage::Promoted),
             "failure": failure,
             "startup_change": self.startup_change(),
+            "longer_window": self.longer_window(),
             "members": members.collect::<Vec<_>>(),
             "errors": self.warnings(),
         });

@@ -47,7 +47,7 @@ fn killed_program_restarts_only_with_demoted_files() {
     let mut life = losing(&[RUN, LEADS]);
     assert_eq!(life.feed(Event::KillProgram), ["kill run"], "immediately");
     assert_eq!(life.ended(Hook::Run, 137), [""; 0]);
-    assert_eq!(life.after(60 * S), [""; 0], "no job starts");
+    assert_eq!(life.after(600 * S), [""; 0], "no job starts");
     assert_eq!(life.machine.next_deadline(), None, "no timer is set");
     assert_eq!(demoted(&mut life, &[RUN, FOLLOWS]), ["start run"]);
     assert!(life.machine.has_loaded());
