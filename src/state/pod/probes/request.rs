@@ -21,7 +21,7 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// Returns the request of a container's probe, or `None` if it has headers, another host or variables, or uses gRPC.
+    /// Returns the request of a container's probe, or `None` if it has headers or another host, or uses gRPC.
     pub(super) fn of(probe: &Probe, container: &Container) -> Option<Request> {
         let mut timeout = timeout(probe);
         let is_pod = |host: &Option<String>| host.as_ref().is_none_or(String::is_empty);
@@ -40,17 +40,14 @@ impl Request {
             let (host, port) = (Host::PodIp, port(probe, container)?);
             is_pod(&socket.host).then_some(HealthCheck::Tcp { host, port })?
         } else {
-            let words = probe.exec.as_ref()?.command.as_ref()?;
-            if words.iter().any(|word| is_expanded(word, container)) {
-                return None;
-            }
-            match ProbeCommand::of(probe) {
+            let words = expanded_command(probe, container)?;
+            match ProbeCommand::of(&words) {
                 Some(command) => {
                     let own = command.timeout.map_or(Ok(DEFAULT_TIMEOUT), duration::parse);
                     timeout = timeout.min(own.ok()?);
                     HealthCheck::parse(command.check).ok()?
                 }
-                None => HealthCheck::Exec(words.clone()),
+                None => HealthCheck::Exec(words),
             }
         };
         Some(Request { check, timeout })
@@ -68,10 +65,18 @@ impl Request {
     }
 }
 
-/// Returns whether the kubelet changes this word of a command, which kubesup does not do for a health check.
-fn is_expanded(word: &str, container: &Container) -> bool {
-    let is_defined = |name: &str| container.env.iter().flatten().any(|it| it.name == name);
-    command::expand(word, |name| is_defined(name).then_some("")) != word
+/// Returns the command of a probe as the kubelet runs it. A variable with `valueFrom` expands to an empty string.
+fn expanded_command(probe: &Probe, container: &Container) -> Option<Vec<String>> {
+    let variable = |name: &str| {
+        let found = container.env.iter().flatten().rfind(|it| it.name == name)?;
+        Some(found.value.as_deref().unwrap_or_default())
+    };
+    let words = command_of(probe)?.iter();
+    Some(words.map(|word| command::expand(word, variable)).collect())
+}
+
+fn command_of(probe: &Probe) -> Option<&[String]> {
+    probe.exec.as_ref()?.command.as_deref()
 }
 
 /// The arguments of a probe that runs `kubesup probe`.
@@ -82,8 +87,7 @@ struct ProbeCommand<'a> {
 }
 
 impl<'a> ProbeCommand<'a> {
-    fn of(probe: &'a Probe) -> Option<ProbeCommand<'a>> {
-        let words = probe.exec.as_ref()?.command.as_ref()?;
+    fn of(words: &'a [String]) -> Option<ProbeCommand<'a>> {
         let mut words = words.iter().map(String::as_str);
         if words.next()?.rsplit('/').next() != Some("kubesup") || words.next()? != "probe" {
             return None;
@@ -134,11 +138,11 @@ pub fn port(probe: &Probe, container: &Container) -> Option<u16> {
 
 /// Returns the path that a probe requests through the control socket, if it runs `kubesup probe PATH`.
 pub fn socket_path(probe: &Probe) -> Option<&str> {
-    let check = ProbeCommand::of(probe)?.check;
+    let check = ProbeCommand::of(command_of(probe)?)?.check;
     PATHS.contains(&check).then_some(check)
 }
 
 /// Returns the check of the program, if a probe runs `kubesup probe CHECK`.
 pub fn wrapped_check(probe: &Probe) -> Option<HealthCheck> {
-    HealthCheck::parse(ProbeCommand::of(probe)?.check).ok()
+    HealthCheck::parse(ProbeCommand::of(command_of(probe)?)?.check).ok()
 }

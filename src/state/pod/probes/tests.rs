@@ -88,6 +88,8 @@ fn only_probe_with_other_request_lengthens_window() {
         (HTTP, wrapped(&["--timeout", "1s", HTTP])),
         (HTTP, wrapped(&["tcp://pod-ip:80"])),
         ("exec:a b", wrapped(&[r#"exec:["a", "b"]"#])),
+        ("exec:ping 80", exec(&["ping", "$(PORT)"])),
+        ("exec:sh -c 'a $B'", wrapped(&["exec:sh -c 'a $$B'"])),
         // This probe tests only kubesup.
         (HTTP, wrapped(&["http://pod-ip:9631/livez"])),
     ];
