@@ -28,11 +28,19 @@ adoption:
     - for: reconfigure
       unless: {command: ' --?(c|config)[ =]'}
       message: NATS reloads only a file that the command names; add the flag -c {{file}}
-    # A reload replaces the values of the flags in the next five entries with those of the file.
+    # A reload replaces the values of the flags in the next seven entries with those of the file.
     - for: reconfigure
       if: {command: '(nats-server|entrypoint\.sh)( [^;&|]*)? --?(n|name|server_name)[ =]'}
       unless: {file: '(?i)^"?server_name\b'}
       message: NATS refuses every reload if only a flag names the server; set server_name in the file instead
+    - for: reconfigure
+      if: {command: ' --?cluster_name[ =]', file: '(?i)^"?jetstream\b'}
+      unless: {file: '(?i)^"?cluster\b[^}]*\bname\b'}
+      message: with JetStream, NATS refuses every reload if only a flag names the cluster; set name in a cluster block
+    - for: reconfigure
+      if: {command: ' --?(js|jetstream)\b.* --?cluster_name[ =]| --?cluster_name[ =].* --?(js|jetstream)\b'}
+      unless: {file: '(?i)^"?(jetstream\b|cluster\b[^}]*\bname\b)'}
+      message: with the flag -js, NATS refuses every reload if only a flag names the cluster; set name in a cluster block
     - for: reconfigure
       if: {command: ' --?tlscert[ =]'}
       unless: {file: '(?i)^"?tls\b'}

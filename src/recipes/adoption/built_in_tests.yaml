@@ -47,6 +47,10 @@ nats:
   - {command: docker-entrypoint.sh -js, unmet: [flag -c]}
   - {command: nats-server -c /a.conf --name a --tlscert /a, file: "server_name: a\ntls {}"}
   - {command: nats-server -c /a.conf --name a --tlscert /a, unmet: [server_name, TLS]}
+  - {command: nats-server -c /a.conf --cluster_name a}
+  - {command: nats-server -c /a.conf -js --cluster_name=a, file: "jetstream {}\ncluster {\n name: a\n}"}
+  - {command: nats-server -c /a.conf -js --cluster_name=a, file: "jetstream {}", unmet: [with JetStream]}
+  - {command: nats-server -c /a.conf -js --cluster_name=a, unmet: [with the flag -js]}
   - {tag: 2.10.22, file: "jetstream { store_dir: /data }"}
   - {tag: 2.9.10, unmet: [stops JetStream, --store_dir, --cluster]}
   - {command: nats-server -c /a.conf -l /dev/stdout, file: 'log_file: "/dev/stdout"'}
