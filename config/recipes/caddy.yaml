@@ -29,7 +29,7 @@ adoption:
       if: *adapter
       unless: *known-name
       message: >-
-        the reload cannot tell the format from the file's name; name the file Caddyfile, or pass --reconfigure with --adapter
+        the reload cannot tell the format from the file's name; name the file Caddyfile, or pass --reconfigure restart
     - for: reconfigure
       if: {command: ' --envfile\b', file: '\{\$\w'}
       message: caddy reload does not read the --envfile, so its variables would be empty; set them in the container's env
