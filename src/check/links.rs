@@ -80,7 +80,7 @@ fn unwritable(
             None
         };
     }
-    let fix = format!("mount an emptyDir at {directory}, which also hides the image's files there");
+    let fix = format!("mount an emptyDir at {directory}, which hides the image's files there");
     let context = container.security_context.as_ref();
     if location.starts_with(SHARED_MEMORY) {
         None

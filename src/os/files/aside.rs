@@ -12,10 +12,17 @@ use rustix::io::Errno;
 /// At the limit, a file replaces the newest saved file. A directory with content is never replaced.
 const MAX_SAVED: u32 = 100;
 
-/// Renames an entry of `directory` to `..NAME.saved-NUMBER`. `path` is the entry's path, for the log.
+/// Like [`hide`], with a warning. `path` is the entry's path, for the log.
+pub(super) fn move_aside(directory: &OwnedFd, name: &OsStr, path: &Path) -> Result<(), Errno> {
+    let to = path.with_file_name(hide(directory, name)?);
+    tracing::warn!(path = %path.display(), to = %to.display(), "moved aside a file or directory that another process created");
+    Ok(())
+}
+
+/// Renames an entry of `directory` to `..NAME.saved-NUMBER`, and returns that name.
 ///
 /// The name is hidden and has another extension, so that a pattern such as `conf.d/*` or `*.conf` does not match it.
-pub(super) fn move_aside(directory: &OwnedFd, name: &OsStr, path: &Path) -> Result<(), Errno> {
+pub(super) fn hide(directory: &OwnedFd, name: &OsStr) -> Result<OsString, Errno> {
     let saved_name = |number: u32| {
         let mut saved = OsString::from("..");
         saved.push(name);
@@ -26,9 +33,7 @@ pub(super) fn move_aside(directory: &OwnedFd, name: &OsStr, path: &Path) -> Resu
     let saved = (1..MAX_SAVED).map(saved_name).find(is_free);
     let saved = saved.unwrap_or_else(|| saved_name(MAX_SAVED));
     renameat(directory, name, directory, &saved)?;
-    let to = path.with_file_name(saved);
-    tracing::warn!(path = %path.display(), to = %to.display(), "moved aside a file or directory that another process created");
-    Ok(())
+    Ok(saved)
 }
 
 #[cfg(test)]

@@ -63,7 +63,8 @@ pub struct Links {
     svc: PathBuf,
     /// The directory whose volumes contain only kubesup's links.
     live_volumes: PathBuf,
-    /// The current files, relative to the service directory. A live directory has a link for each file under its target.
+    /// The current files, relative to the service directory. A live directory has a link for each file under its
+    /// target.
     files: BTreeSet<String>,
     /// The links that kubesup has created before. Each line has the inode of the link's directory and the link's path.
     record: String,
@@ -84,8 +85,8 @@ impl Links {
     }
 
     /// Sets the [record](Links::record) of the links that this container or a previous one has created. A file or a
-    /// directory at such a path is not the image's, so it is moved aside. A directory from another image has a different
-    /// inode.
+    /// directory at such a path is not the image's, so it is moved aside. A directory from another image has a
+    /// different inode.
     pub fn set_record(&mut self, record: String) {
         self.record = record;
     }
@@ -97,8 +98,9 @@ impl Links {
 
     /// Like [`Links::create`], for the first links of a container.
     ///
-    /// A link to a directory cannot replace a directory of the image, or a volume. That directory becomes a live directory
-    /// instead. With [`OnConflict::Replace`], its files are moved aside, so that the program sees only the target's files.
+    /// A link to a directory cannot replace a directory of the image, or a volume. That directory becomes a live
+    /// directory instead. With [`OnConflict::Replace`], its files are moved aside, so that the program sees only the
+    /// target's files.
     pub fn create_first(&mut self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
         let mut links = self.links.clone();
         for link in &mut links {
@@ -117,14 +119,14 @@ impl Links {
         self.create()
     }
 
-    /// Creates the missing links, removes the obsolete links of live directories, and returns the paths of both. If some
-    /// links fail, still creates the others and returns all errors.
+    /// Creates the missing links, removes the obsolete links of live directories, and returns the paths of both. If
+    /// some links fail, still creates the others and returns all errors.
     pub fn create(&self) -> Result<Vec<PathBuf>, Vec<LinkError>> {
         let (mut created, mut errors) = (Vec::new(), Vec::new());
         for link in &self.links {
             let result = match link.kind {
                 LinkKind::Single => (self.create_link(link, IfCorrect::Keep))
-                    .map(|is_new| Vec::from_iter(is_new.then(|| link.path.clone())))
+                    .map(|is_new| is_new.then(|| link.path.clone()).into_iter().collect())
                     .map_err(|reason| LinkError::new(&link.path, reason)),
                 LinkKind::Directory => self.fill_directory(link, &BTreeSet::new()),
             };
@@ -177,7 +179,8 @@ impl Links {
         links.filter_map(|link| self.line(&link.path)).collect()
     }
 
-    /// Returns the path and the target of each link that is missing, or that another process has replaced. Changes nothing.
+    /// Returns the path and the target of each link that is missing, or that another process has replaced. Changes
+    /// nothing.
     pub fn changed(&self) -> Vec<(PathBuf, &str)> {
         let mut all = Vec::new();
         for link in &self.links {
@@ -202,8 +205,8 @@ impl Links {
             .take_while(|it| link.covers(it))
     }
 
-    /// Returns whether a link with this target belongs to kubesup, because it points into the directory of this service or
-    /// of a previous one.
+    /// Returns whether a link with this target belongs to kubesup, because it points into the directory of this service
+    /// or of a previous one.
     fn is_managed(&self, target: &Path) -> bool {
         target.starts_with(self.svc.parent().unwrap_or(&self.svc))
     }

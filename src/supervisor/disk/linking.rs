@@ -83,8 +83,8 @@ impl Disk {
         self.restore_links().map_err(|error| vec![error])
     }
 
-    /// Adds and removes the links of live directories after a write of these files. Also replaces the links to the changed
-    /// paths, so that a program that watches a link's directory receives an event.
+    /// Adds and removes the links of live directories after a write of these files. Also replaces the links to the
+    /// changed paths, so that a program that watches a link's directory receives an event.
     pub(super) fn update_links(
         &mut self,
         rendered: &Files,

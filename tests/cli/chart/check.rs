@@ -142,7 +142,7 @@ fn mount_warns_unless_program_reads_written_file() {
     assert_only_server_passes(&edit(&reads_default, "server:1", variable));
     assert_only_server_passes(&annotate(
         &reads_default,
-        "kubesup.dev/link: files/nginx.conf=/run/nginx.conf",
+        "kubesup.dev/link: files/nginx.conf=/dev/shm/nginx.conf",
     ));
 }
 

@@ -111,8 +111,12 @@ fn rbac_and_render_use_config_map_of_volume() {
     let [dir, to] = [&dir, &out].map(|it| it.path().display().to_string());
     let role = command(&["rbac", "--force", "-f", &dir], &[]);
     assert!(role.stdout.contains("prod-conf"), "{role:?}");
-    let rendered = command(&["render", "-f", &dir, "-r", &to, "--", "demo"], &[]);
-    let file = std::fs::read_to_string(out.path().join("files/d/a.conf"));
+    let package = TestDir::new();
+    package.write("config/copy", "{{kube.files.[d/a.conf]}}");
+    let package = package.path().display().to_string();
+    let arguments = ["render", "-f", &dir, "--package", &package, "-r", &to];
+    let rendered = command(&[&arguments[..], &["--", "demo"]].concat(), &[]);
+    let file = std::fs::read_to_string(out.path().join("config/copy"));
     assert_eq!(file.ok().as_deref(), Some("served"), "{rendered:?}");
 }
 

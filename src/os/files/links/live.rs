@@ -16,6 +16,7 @@ use rustix::fs::{
     unlinkat,
 };
 use rustix::io::Errno;
+use tracing::info;
 
 use super::{LinkError, Links, close_to_others, create_directory, describe_error};
 use crate::files::{aside, atomic, tree};
@@ -96,8 +97,8 @@ impl Links {
         entries
     }
 
-    /// Makes a live directory show the current files, and replaces the links to the files in `renewed`. Returns the paths
-    /// of the links that were created or removed.
+    /// Makes a live directory show the current files, and replaces the links to the files in `renewed`. Returns the
+    /// paths of the links that were created or removed.
     pub(super) fn fill_directory(
         &self,
         link: &Link,
@@ -200,8 +201,10 @@ impl<'a> Update<'a> {
                         }
                     }
                     (Err(Errno::NOTDIR | Errno::LOOP), _) if self.foreign == Foreign::Hide => {
-                        match aside::move_aside(directory, &name, &path) {
-                            Ok(()) | Err(Errno::BUSY) => {}
+                        match aside::hide(directory, &name) {
+                            Ok(_) => info!(path = %path.display(), "hid file of linked directory"),
+                            // The file is a mount point.
+                            Err(Errno::BUSY) => {}
                             Err(error) => return Err(error_at(&path)(error)),
                         }
                     }
@@ -266,7 +269,8 @@ impl<'a> Update<'a> {
         symlinkat(target, directory, name)
     }
 
-    /// Returns whether a subdirectory is another volume or kubesup's root directory, and so not part of the live directory.
+    /// Returns whether a subdirectory is another volume or kubesup's root directory, and so not part of the live
+    /// directory.
     fn is_boundary(&self, parent: &OwnedFd, directory: &OwnedFd) -> bool {
         // Linux reports a mount since 5.8. The device does not reveal a mount from the same file system.
         let found = statx(directory, "", AtFlags::EMPTY_PATH, StatxFlags::empty());

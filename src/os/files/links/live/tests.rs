@@ -46,7 +46,7 @@ fn tree(fixture: &Fixture) -> String {
             }
         }
     }
-    Vec::from_iter(lines).join(" ")
+    lines.into_iter().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
