@@ -50,7 +50,7 @@ pub use startup::{configuration_errors, directory_errors, directory_warnings};
 pub use subject::{Subject, subjects};
 pub use target::{Completeness, Target};
 pub use token::hidden_token;
-pub use unlisted::{unlisted_files, unlisted_live_files};
+pub use unlisted::{DeployedFiles, unlisted_files, unlisted_live_files};
 pub use workload_role::{large_group_role, workload_role};
 
 /// Runs all checks for a container whose settings are valid.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use kubesup_render::package::{Package, Source};
+use kubesup_settings::path_key;
 
 use crate::finding::Finding;
 use crate::rule::Rule;
@@ -33,28 +34,44 @@ pub fn unlisted_files(project: &Package, deployed: &[Package]) -> Vec<Finding> {
         .collect()
 }
 
-/// Warns about each file in a project's `files/` that no Pod gets at its path.
-///
-/// `local` and `deployed` have paths relative to `directory` and to the Pods' `files/`. If they have no path in common,
-/// the directory serves another purpose.
+/// The service files of the checked containers.
+#[derive(Debug, Default)]
+pub struct DeployedFiles {
+    /// The paths relative to the Pods' `files/`.
+    pub paths: BTreeSet<String>,
+    /// Whether the keys of a ConfigMap encode these paths, as in a project that has one ConfigMap for all directories.
+    pub has_path_keys: bool,
+}
+
+/// Warns about each file in a project's `files/` that no Pod gets at its path. `local` has paths relative to
+/// `directory`.
 pub fn unlisted_live_files(
     directory: &Path,
     local: &BTreeSet<String>,
-    deployed: &BTreeSet<String>,
+    deployed: &DeployedFiles,
 ) -> Vec<Finding> {
-    if local.is_disjoint(deployed) {
+    // The directory serves another purpose. Only a ConfigMap with path keys can have no file at all.
+    if !deployed.has_path_keys && local.is_disjoint(&deployed.paths) {
         return Vec::new();
     }
     let finding = |path: &String| {
         let text = format!("no ConfigMap provides files/{path}, so the Pods do not get this file");
+        let fix = match path_key::encode(path) {
+            _ if !deployed.has_path_keys => vec![
+                "list the file in kustomization.yaml, under the ConfigMap of its directory".to_owned(),
+                "for a new directory, also add that ConfigMap, and NAME=DIRECTORY to kubesup.dev/files".to_owned(),
+            ],
+            Ok(key) => vec![
+                "add this line to the files of the generator in kustomization.yaml:".to_owned(),
+                if key == *path { format!("- files/{path}") } else { format!("- {key}=files/{path}") },
+            ],
+            Err(error) => vec![error.to_string()],
+        };
         Finding::new(Rule::UnlistedFile, text)
             .in_file(directory.join(path).display().to_string())
-            .with_suggestion(&[
-                "list the file in kustomization.yaml, under the ConfigMap of its directory",
-                "for a new directory, also add that ConfigMap, and NAME=DIRECTORY to kubesup.dev/files",
-            ])
+            .with_suggestion(&fix)
     };
-    local.difference(deployed).map(finding).collect()
+    local.difference(&deployed.paths).map(finding).collect()
 }
 
 /// Returns each template and hook with its path in the package.

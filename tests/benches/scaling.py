@@ -122,11 +122,11 @@ def files(has_paths: bool) -> Prepare:
     def prepare(_binary: Path, directory: Path, size: int) -> list[str]:
         arguments = ["init", "project", *INIT_FLAGS]
         for number in range(size):
-            path = Path(f"d{number // FILES_PER_DIRECTORY}", f"f{number}.conf")
+            path = Path(f"d{number // FILES_PER_DIRECTORY}", f"f{number}")
             (directory / path.parent).mkdir(exist_ok=True)
-            (directory / path).write_text(f"value {number}\n")
+            (directory / path).write_text(f"{number}\n")
             arguments += ["--file", f"{path}=/etc/app/{path}" if has_paths else str(path)]
-        return [*arguments, "--", "app", "d0/f0.conf"]
+        return [*arguments, "--", "app", "d0/f0"]
 
     return prepare
 

@@ -3,6 +3,7 @@
 
 mod components;
 mod content;
+mod directory;
 mod existing;
 mod file;
 mod image;
@@ -430,7 +431,14 @@ fn warns_if_command_does_not_name_template() {
 #[test]
 fn invalid_input_names_fix_and_writes_nothing() {
     let dir = TestDir::new();
-    for path in ["a.conf", "b/a.conf", "a b", "old/hooks/reconfigure.sample"] {
+    for path in [
+        "a.conf",
+        "b/a.conf",
+        "a b",
+        "a..b",
+        "odd/a b",
+        "old/hooks/reconfigure.sample",
+    ] {
         dir.write(path, "mine");
     }
     dir.write("large", &"<".repeat(50_000));
@@ -506,6 +514,28 @@ fn invalid_input_names_fix_and_writes_nothing() {
         ("web --template binary", 64, "with --file instead"),
         ("web --template large", 64, "in the image"),
         ("web --template endless", 64, "in the image"),
+        ("web --file a..b", 64, "stands for a slash"),
+        ("web --file b", 64, "write DIRECTORY=PATH"),
+        (
+            "web --file .=/etc/app",
+            64,
+            "move the files to a subdirectory",
+        ),
+        ("web --file b=/etc/", 64, "would hide the image's /etc"),
+        ("web --file b=/", 64, "absolute path"),
+        ("web --file b=/kubesup-live/0", 64, "outside /kubesup"),
+        ("web --file odd=/etc/app", 64, "odd/a b: expected names"),
+        (
+            "web --file b=/a --file a.conf=/a/x",
+            64,
+            "move the file into the directory",
+        ),
+        ("web --file b=/a --file b/a.conf=/x", 64, "each file once"),
+        (
+            "web --file b=/a --kind statefulset --volume /a/data",
+            64,
+            "makes it read-only",
+        ),
         ("web --file missing", 64, "a readable file"),
         ("web --file large", 64, "remove their comments"),
         ("web --file a.conf --file ./a.conf", 64, "each file once"),

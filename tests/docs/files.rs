@@ -107,7 +107,10 @@ fn annotation_export_and_template_snippets_work_together() {
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web-0", "annotations": annotations},
         "spec": {
             "containers": [{"name": "web", "image": "web", "volumeMounts": [{"name": "kubesup", "mountPath": "/kubesup"}]}],
-            "volumes": [{"name": "kubesup", "emptyDir": {"medium": "Memory"}}],
+            "volumes": [
+                {"name": "kubesup", "emptyDir": {"medium": "Memory"}},
+                {"name": "files", "configMap": {"name": "web-files"}},
+            ],
         },
     });
     assert_accepted(&namespace, "-", &pod.to_string(), "the Pod");
@@ -120,7 +123,6 @@ fn annotation_export_and_template_snippets_work_together() {
         pod,
         config_map("web-config", json!({})),
         config_map("web-files", json!({"default.conf": ""})),
-        config_map("web-files-snippets", json!({"headers.conf": ""})),
         config_map("web-hooks", json!({"run": "#!/bin/sh\nexec sleep 1000\n"})),
         config_map(
             "web-templates",

@@ -1,6 +1,7 @@
 //! Implements `kubesup init`: writes a project from the files in `init/starter` and the user's own files.
 
 mod arguments;
+mod config_maps;
 mod container;
 mod context;
 mod existing;
@@ -61,9 +62,10 @@ const PACKAGE: [(&str, &str); 5] = [
 pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
     let usage = |line| StartError::Usage(vec![line]);
     let recipe = arguments.program.recipe_for(&arguments.image);
-    let kind = arguments.kind(recipe.as_ref().ok().and_then(Option::as_ref));
+    let known = recipe.as_ref().ok().and_then(Option::as_ref);
+    let kind = arguments.kind(known);
     let name = project_name(&arguments.directory, kind).map_err(usage)?;
-    let files = files::read(&arguments.files, &arguments.templates);
+    let files = files::read(&arguments.files, &arguments.templates, known);
     let (recipe, files) = match (recipe, files, arguments.conflicts(kind)) {
         (Ok(recipe), Ok(files), conflicts) if conflicts.is_empty() => (recipe, files),
         (recipe, files, conflicts) => {
@@ -85,7 +87,7 @@ pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
     }
     let config = image.as_ref().map(|image| &image.config);
     let has_command = !arguments.program.command.is_empty()
-        || (!files.is_empty() && recipe.as_ref().is_some_and(|it| !it.command.is_empty()));
+        || (arguments.has_files() && recipe.as_ref().is_some_and(|it| !it.command.is_empty()));
     let plan = Plan::new(&arguments, name, recipe.as_ref(), files, config);
     if let (Some(error), false) = (&unreadable, has_command) {
         let mut problems = vec![format!(
@@ -201,7 +203,10 @@ fn describe_recipe(plan: &Plan) -> String {
         None => format!("{:?}", plan.kind),
     };
     let mut rows = vec![("Workload:", workload)];
-    rows.extend(plan.files.iter().map(|file| {
+    let directories = plan.directories.iter();
+    rows.extend(directories.map(|it| ("Directory:", format!("{} at {}", it.path, it.destination))));
+    let files = plan.files.iter().filter(|file| !file.is_in_live_directory);
+    rows.extend(files.map(|file| {
         let path = file.destination.clone();
         let path = path.unwrap_or_else(|| file.written_path(&plan.name));
         ("File:", format!("{} at {path}", file.path))

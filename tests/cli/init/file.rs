@@ -181,13 +181,13 @@ fn explicit_restart_or_none_is_allowed_with_warning() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
-fn overlay_renames_each_config_map_in_list() {
+fn overlay_renames_config_map_and_replaces_file_in_subdirectory() {
     for kind in ["Deployment", "StatefulSet", "DaemonSet"] {
         let dir = project(&format!("--kind {kind}"));
         dir.write("prod/deny.conf", "deny in prod\n").write(
             "prod/kustomization.yaml",
             "resources: [../web]\nnamePrefix: prod-\nnameSuffix: -eu\ntransformers: [../web/names]
-configMapGenerator: [{name: web-files-conf-d, behavior: merge, files: [deny.conf]}]",
+configMapGenerator: [{name: web-files, behavior: merge, files: [conf.d..deny.conf=deny.conf]}]",
         );
         let output = succeeds(
             &dir,
@@ -197,18 +197,14 @@ configMapGenerator: [{name: web-files-conf-d, behavior: merge, files: [deny.conf
         );
         assert!(output.contains("deny in prod\n"), "{output}");
         let objects = build(&dir, "prod");
-        assert_eq!(
-            find(&objects, kind)["spec"]["template"]["metadata"]["annotations"]["kubesup.dev/files"],
-            "prod-web-files-eu,prod-web-files-conf-d-eu=conf.d, secret/tls?"
-        );
+        let volumes = find(&objects, kind)["spec"]["template"]["spec"]["volumes"].as_array();
+        let volume = json!({"name": "files", "configMap": {"name": "prod-web-files-eu"}});
+        assert!(volumes.expect("volumes").contains(&volume));
         let needed = parse(&fs::read_to_string(dir.path().join("needed")).expect("a file"));
         assert_eq!(
             find(&objects, "Role")["rules"],
             find(&needed, "Role")["rules"]
         );
-        let has_entry =
-            |object: &serde_json::Value| !object["metadata"]["annotations"]["entry"].is_null();
-        assert!(!objects.iter().any(has_entry));
     }
 }
 
@@ -221,7 +217,65 @@ fn check_warns_about_live_file_that_pods_lack() {
         "touch web/files/app.conf~; kubesup check --strict -k web",
     );
     dir.write("web/files/conf.d/new.conf", "");
+    assert_check_fails(
+        &dir,
+        "web",
+        &["unlisted-file", "- conf.d..new.conf=files/conf.d/new.conf"],
+    );
+    // Without its key, the file would lose its directory.
+    succeeds(
+        &dir,
+        "sed -i '/- files.app.conf/a\\      - files/conf.d/new.conf' web/kustomization.yaml",
+    );
     assert_check_fails(&dir, "web", &["unlisted-file", "web/files/conf.d/new.conf"]);
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn all_files_share_config_map_and_size_limit() {
+    let dir = project("");
+    let objects = build(&dir, "web");
+    let with_data = objects.iter().filter_map(|it| it["data"].as_object());
+    let keys: Vec<Vec<_>> = with_data.map(|data| data.keys().collect()).collect();
+    assert_eq!(keys, [["app.conf", "conf.d..deny.conf"]]);
+
+    let large = "x".repeat(150_000);
+    for path in ["app.conf", "conf.d/deny.conf"] {
+        dir.write(path, &large)
+            .write(&format!("web/files/{path}"), &large);
+    }
+    assert_check_fails(&dir, "web", &["apply-size", "ConfigMap default/web-files"]);
+    let script = format!(
+        "kubesup init big --image app --file app.conf --file conf.d/deny.conf {RELOAD} -- app app.conf"
+    );
+    let (code, output) = bash(&dir, &script);
+    assert!(
+        code == 64 && output.contains("all files of --file together exceed"),
+        "{output}"
+    );
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn earlier_layout_with_config_map_for_each_directory_is_checked() {
+    let dir = project("");
+    succeeds(
+        &dir,
+        r"sed -i 's|kubesup.dev/files: .*|kubesup.dev/files: web-files, web-files-conf-d=conf.d|' web/deployment.yaml
+          sed -i 's|^      - .*=files/conf.d/deny.conf.*|  - {name: web-files-conf-d, options: {disableNameSuffixHash: true}, files: [files/conf.d/deny.conf]}|' web/kustomization.yaml
+          kubesup rbac -k web >web/rbac.yaml; kubesup check --strict -k web",
+    );
+    dir.write("web/files/conf.d/deny.conf", &"x".repeat(300_000))
+        .write("web/files/conf.d/new.conf", "");
+    assert_check_fails(
+        &dir,
+        "web",
+        &[
+            "apply-size",
+            "ConfigMap default/web-files-conf-d",
+            "under the ConfigMap of its directory",
+        ],
+    );
 }
 
 #[test]

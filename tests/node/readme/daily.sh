@@ -77,7 +77,7 @@ remove_kubesup_from_project() { # SECTION [MOUNT VOLUME], to keep in addition
 test_daily() {
   local before additions resources=$daily#set-resources-and-autoscale
   enter_project daily
-  assert_block_count $create 5
+  assert_block_count $create 6
   assert_block_count $daily 9
   create_file_project
   run_commands "$create#steps" 3
@@ -122,6 +122,30 @@ test_daily() {
   expect 0 "kubectl exec deployment/web -- cat /etc/secrets/password" '^hunter2$'
   assert_only_successes
   pass "daily: the program keeps its files, its password and its certificate without kubesup. $(count_requests)"
+  expect 0 "kubectl delete -k web"
+}
+
+# Adds a file to a live directory, and then removes the first file.
+test_directory() {
+  local before
+  enter_project directory
+  run_commands "$create#make-a-directory-live" 1
+  apply_change
+  assert_response Hello
+  before=$(project_containers && project_pids)
+
+  echo 'server { listen 80 default_server; return 200 Admin; }' >web/files/conf.d/admin.conf
+  expect 1 "kubesup check --strict -k web" unlisted-file
+  echo "- $(quoted "$daily#add-a-file" 'conf\.d\.\.')" | insert_after web/kustomization.yaml '=files\/conf.d\/site.conf' '      '
+  apply_change
+  assert_response Admin
+
+  rm web/files/conf.d/site.conf
+  sed -i '/=files\/conf.d\/site.conf/d' web/kustomization.yaml
+  apply_change
+  [ "$(k exec deployment/web -- ls /etc/nginx/conf.d)" = admin.conf ] || fail "the directory has other files"
+  [ "$(project_containers && project_pids)" = "$before" ] || fail "a Pod was replaced, or a program restarted"
+  pass "directory: an added and a removed file reach the running Pods"
   expect 0 "kubectl delete -k web"
 }
 

@@ -49,7 +49,7 @@ deploy_file_environment() { # NAME GREETING
   else
     included=staging
     echo "add_header Included $included;" >staging/headers.conf
-    echo '  - {name: web-files-snippets, behavior: merge, files: [headers.conf]}' >>staging/kustomization.yaml
+    sed -i "s|files: \[default.conf|&, $(quoted "$environments#steps" 'snippets\.\.')|" staging/kustomization.yaml
     cp ../tls.crt .
   fi
   run_renamed steps 2

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kubesup_check::{
-    CheckedContainer, Completeness, ExternalSecrets, Finding, Report, Rule, Severity, Target,
+    CheckedContainer, Completeness, DeployedFiles, ExternalSecrets, Finding, Report, Rule,
+    Severity, Target,
 };
 use kubesup_manifests::generator::{self, DefectiveFile};
 use kubesup_manifests::{LoadError, ManifestError, ObjectIndex};
@@ -60,7 +61,7 @@ pub(super) fn report(loaded: LoadedManifests, paths: &[PathBuf]) -> Report {
             ));
         }
     }
-    let (index, mut service_files) = (ObjectIndex::new(&objects), BTreeSet::new());
+    let (index, mut service_files) = (ObjectIndex::new(&objects), DeployedFiles::default());
     let packages: Vec<_> = users
         .iter()
         .filter_map(|user| check_container(user, &index, &mut service_files, &mut findings))
@@ -119,7 +120,7 @@ fn files_in(directory: &Path) -> BTreeSet<String> {
 fn check_container(
     user: &Inspected,
     index: &ObjectIndex<'_>,
-    service_files: &mut BTreeSet<String>,
+    service_files: &mut DeployedFiles,
     findings: &mut Vec<Finding>,
 ) -> Option<Package> {
     findings.extend(user.resolved.findings.clone());
@@ -139,7 +140,10 @@ fn check_container(
     let completed = kubesup_check::with_external_secrets(&objects, settings);
     let observed = observe(user.store(), completed);
     if let Some(state) = &observed.state {
-        service_files.extend(state.inputs.files.keys().cloned());
+        service_files
+            .paths
+            .extend(state.inputs.files.keys().cloned());
+        service_files.has_path_keys |= settings.files.iter().any(|it| it.has_path_keys);
     }
     let base = read_package(directory.as_ref(), user, findings).and_then(|package| {
         let pod = observed.pod.as_deref();

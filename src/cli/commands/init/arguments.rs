@@ -32,6 +32,9 @@ Examples:
   # Reload the program after each edit of a file
   kubesup init web --image nginx --file default.conf
 
+  # Also add and remove files without new Pods
+  kubesup init web --image nginx --file conf.d=/etc/nginx/conf.d
+
   # Replace the Pods after each edit instead
   kubesup init web --image nginx --template default.conf
 
@@ -70,7 +73,7 @@ pub struct Arguments {
     #[arg(long = "port", value_name = "PORT[/udp]")]
     pub(super) ports: Vec<Port>,
     /// Configuration file whose edits reload the program, and the path at which the program reads it. FILE is in or
-    /// under the working directory. Can be repeated
+    /// under the working directory. If it is a directory, it hides the image's files at PATH. Can be repeated
     #[arg(long = "file", value_name = "FILE[=PATH]")]
     pub(super) files: Vec<String>,
     /// Like --file, but the file becomes a template with values, and an edit of it replaces the Pods. Can be repeated
@@ -85,6 +88,11 @@ impl Arguments {
     pub(super) fn kind(&self, recipe: Option<&Recipe>) -> Kind {
         let own = recipe.and_then(|recipe| recipe.kind);
         self.kind.or(own).unwrap_or(Kind::Deployment)
+    }
+
+    /// Returns whether the user has passed a file, a directory or a template.
+    pub(super) fn has_files(&self) -> bool {
+        !self.files.is_empty() || !self.templates.is_empty()
     }
 
     /// Returns whether the project has templates, values and hooks. A project with only `--file` needs none of them.

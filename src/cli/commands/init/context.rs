@@ -1,11 +1,13 @@
 //! Provides the values for the templates in `starter` and for `next-steps.txt`.
 
 use kubesup_recipes::workload::Port;
+use kubesup_settings::paths::LIVE_VOLUMES;
 use kubesup_settings::printable;
 use serde_json::{Value, json};
 
 use super::arguments::Arguments;
-use super::files::{self, ConfigFile, Delivery};
+use super::config_maps;
+use super::files::{ConfigFile, Delivery};
 use super::placement::Placement;
 use super::plan::Plan;
 use super::recipe;
@@ -17,7 +19,6 @@ use crate::commands::yaml_text::scalar;
 pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<'_>) -> Value {
     let Plan {
         name,
-        files,
         container,
         reload,
         recipe,
@@ -30,8 +31,6 @@ pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<
     let health_check = reload.health_check.clone().or(port_check);
     let command = placement.redirect(&container.command);
     let redirect = |value: &str, prefix: &str| placement.redirect_setting(value, prefix);
-    let first = |delivery| files.iter().find(|file| file.delivery == delivery);
-    let template = first(Delivery::Template).map_or("FILE", |file| &file.path);
     let required = recipe.required_lines.iter().flat_map(|text| text.lines());
     let claims = plan.claims.volumes.iter().map(|(name, volume)| {
         let path = volume.path();
@@ -60,7 +59,6 @@ pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<
         "user": container.user,
         "ids": container.ids,
         "stop_signal": container.stop_signal.as_deref().map(scalar),
-        "links": (!placement.links.is_empty()).then(|| scalar(&placement.links.join(", "))),
         "copies": placement.copies.iter().map(|path| json!({
             "path": scalar(path),
             "target": scalar(&format!("/copy{path}")),
@@ -73,15 +71,51 @@ pub(super) fn context(arguments: &Arguments, plan: &Plan, placement: &Placement<
         "health_check": health_check.map(|it| scalar(&redirect(&it, "exec:"))),
         "is_port_check": reload.health_check.is_none() && health_port.is_some(),
         "needs_sysctl": container.user != User::Root && ports.iter().any(|port| port.number < 1024),
-        "live_directories": files::directories(files, Delivery::Live),
-        "first_live_file": first(Delivery::Live).map(ConfigFile::project_path),
         "has_package": arguments.has_package(),
-        "template_directories": files::directories(files, Delivery::Template),
-        "first_template": template,
-        "first_file": files.first().map_or("config/FILE".to_owned(), ConfigFile::project_path),
     });
     if let Value::Object(values) = &mut context {
         values.extend(reload_values(reload, redirect));
+        if let Value::Object(files) = file_values(arguments, plan, placement) {
+            values.extend(files);
+        }
     }
     context
+}
+
+/// Returns the values that describe the files, their ConfigMaps and their links.
+fn file_values(arguments: &Arguments, plan: &Plan, placement: &Placement<'_>) -> Value {
+    let files = &plan.files;
+    let first = |delivery| files.iter().find(|file| file.delivery == delivery);
+    let first_directory = plan
+        .directories
+        .first()
+        .map(|it| format!("files/{}/FILE", it.path));
+    let first_live_file = first(Delivery::Live).map(ConfigFile::project_path);
+    let first_live_file = first_live_file.or(first_directory);
+    let first_file = files.first().map(ConfigFile::project_path);
+    let first_file = first_file.or_else(|| first_live_file.clone());
+
+    let (mut links, mut directories) = (Vec::new(), Vec::new());
+    for (index, directory) in plan.directories.iter().enumerate() {
+        let written = format!("{LIVE_VOLUMES}/{index}");
+        links.push(format!("files/{}/={written}", directory.path));
+        directories.push(json!({
+            "volume": format!("kubesup-live-{index}"),
+            "source": directory.path,
+            "written": written,
+            "path": scalar(&directory.destination),
+        }));
+    }
+    links.extend(placement.links.iter().cloned());
+    json!({
+        "links": (!links.is_empty()).then(|| scalar(&links.join(", "))),
+        "has_file_links": !placement.links.is_empty(),
+        "has_live_files": !arguments.files.is_empty(),
+        "live_entries": config_maps::live_entries(files).iter().map(|it| scalar(it)).collect::<Vec<_>>(),
+        "live_directories": directories,
+        "first_live_file": first_live_file,
+        "template_directories": config_maps::template_directories(files),
+        "first_template": first(Delivery::Template).map_or("FILE", |file| &file.path),
+        "first_file": first_file.as_deref().unwrap_or("config/FILE"),
+    })
 }

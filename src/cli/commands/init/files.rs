@@ -1,29 +1,28 @@
-//! Reads the user's configuration files, and assigns them to ConfigMaps.
+//! Reads the user's configuration files and directories.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::{Component, Path, PathBuf};
 
-use kubesup_check::size;
 use kubesup_manifests::generator::Defect;
+use kubesup_recipes::Recipe;
 use kubesup_render::template::escape;
 use kubesup_settings::Link;
 use kubesup_settings::ignored_files::is_ignored_file;
 use kubesup_settings::names::is_word;
-use kubesup_settings::paths::SERVICES;
-use serde::Serialize;
+use kubesup_settings::path_key::{self, EncodeError};
+use kubesup_settings::paths::{LIVE_VOLUMES, PRIVATE_TOKEN, SERVICES};
+use walkdir::WalkDir;
 
-/// The maximum size of the files of one directory as JSON, in bytes.
-///
-/// `kubectl apply` copies a ConfigMap into its annotations, which the API server limits to 256 KiB.
-const MAX_BYTES: usize = 250 * 1024;
+use super::config_maps::{self, SizeError, Sizes};
+use crate::commands::setup::paths::SYSTEM_DIRECTORIES;
 
 /// The API server's limit for the key of a ConfigMap, in bytes.
 const MAX_KEY_BYTES: usize = 253;
 
-/// The maximum length of a volume's name before its number. The API server allows 63 bytes in total.
-const MAX_VOLUME_BYTES: usize = 50;
+/// The directories in the container that belong to kubesup.
+const RESERVED: [&str; 3] = ["/kubesup", LIVE_VOLUMES, PRIVATE_TOKEN];
 
 /// The way in which an edit of a file reaches the Pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +43,7 @@ impl Delivery {
     }
 
     /// Returns the directory of such files, both in the project and in the Pod's service directory.
-    fn directory(self) -> &'static str {
+    pub(super) fn directory(self) -> &'static str {
         match self {
             Delivery::Live => "files",
             Delivery::Template => "config",
@@ -61,6 +60,31 @@ pub(super) struct ConfigFile {
     pub(super) content: Vec<u8>,
     /// The absolute path at which the image expects the file.
     pub(super) destination: Option<String>,
+    /// Whether a [`LiveDirectory`] provides the file at its destination.
+    pub(super) is_in_live_directory: bool,
+}
+
+/// A directory from `--file`. A volume replaces the image's directory, and kubesup keeps the current files in it.
+pub(super) struct LiveDirectory {
+    /// The path relative to the working directory, such as `conf.d`.
+    pub(super) path: String,
+    /// The absolute path at which the program reads the directory.
+    pub(super) destination: String,
+}
+
+impl LiveDirectory {
+    /// Returns whether the directory is, or hides, a path in the container.
+    pub(super) fn covers(&self, path: &str) -> bool {
+        Path::new(path).starts_with(&self.destination)
+    }
+}
+
+/// The content of `--file` and `--template`.
+#[derive(Default)]
+pub(super) struct Inputs {
+    /// All files, including those in the directories.
+    pub(super) files: Vec<ConfigFile>,
+    pub(super) directories: Vec<LiveDirectory>,
 }
 
 impl ConfigFile {
@@ -75,6 +99,7 @@ impl ConfigFile {
             path: name.to_owned(),
             content,
             destination: None,
+            is_in_live_directory: false,
         }
     }
 
@@ -87,28 +112,13 @@ impl ConfigFile {
     pub(super) fn written_path(&self, project: &str) -> String {
         format!("{SERVICES}{project}/{}", self.project_path())
     }
-
-    /// Returns the path of the file's directory in the project, such as `config/conf.d`.
-    fn directory(&self) -> String {
-        match self.path.rsplit_once('/') {
-            Some((parent, _)) => format!("{}/{parent}", self.delivery.directory()),
-            None => self.delivery.directory().to_owned(),
-        }
-    }
-
-    /// Returns the size as JSON from kubectl, in bytes.
-    fn size(&self) -> usize {
-        size::entry_bytes(&self.path, &self.content)
-    }
 }
 
 /// The reason why the project cannot have a file.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FileError {
-    #[error(
-        "{0}; pass the path of a readable file, and repeat the flag for each file of a directory"
-    )]
-    Read(#[from] std::io::Error),
+    #[error("{0}; pass the path of a readable file, or pass a directory to --file")]
+    Read(#[from] io::Error),
     #[error(
         "it is outside the working directory, so the project cannot preserve its path; run kubesup init in a \
          directory that contains all files, and pass their relative paths"
@@ -127,109 +137,214 @@ pub(super) enum FileError {
     )]
     Destination,
     #[error(
-        "its PATH overlaps that of another file; give each file its own path, including the file's name"
+        "its PATH overlaps that of another file or directory; give each file its own path, including the file's name, \
+         or move the file into the directory"
     )]
     Overlap,
     #[error("it is not UTF-8 text, so it cannot be a template; pass it with --file instead")]
     Binary,
     #[error("{0}")]
     Content(Defect),
+    #[error(transparent)]
+    Key(#[from] EncodeError),
+    #[error(transparent)]
+    Size(#[from] SizeError),
     #[error(
-        "as JSON, the files in its directory exceed kubectl apply's limit of {MAX_BYTES} bytes; remove their comments, \
-         as with grep -v '^ *#' FILE, or move some files to a subdirectory, or put large files in the image"
+        "cannot determine where the directory belongs; write DIRECTORY=PATH with the path at which the program reads \
+         it, as in conf.d=/etc/app/conf.d"
     )]
-    TooLarge,
+    UnknownPlace,
+    #[error(
+        "the directory would hide the image's {0}, which the container needs; pass each of its files instead"
+    )]
+    SystemDirectory(String),
+    #[error(
+        "the working directory would contain the project itself; move the files to a subdirectory"
+    )]
+    WorkingDirectory,
+    #[error("it is not a regular file; remove it")]
+    Special,
+    #[error("{path}: {source}")]
+    InDirectory {
+        path: String,
+        source: Box<FileError>,
+    },
 }
 
-/// The names and the space that the valid files have taken.
+/// The valid inputs so far, with the names and the space that they have taken.
 #[derive(Default)]
-struct Taken {
+struct Reader {
+    inputs: Inputs,
     paths: BTreeSet<String>,
     /// No destination is inside another.
     destinations: BTreeSet<PathBuf>,
-    /// The size of the files as JSON, by directory.
-    bytes: BTreeMap<String, usize>,
+    sizes: Sizes,
 }
 
-/// Reads each `FILE[=PATH]` of `--file` and `--template`, or returns a message for each invalid file.
-pub(super) fn read(live: &[String], templates: &[String]) -> Result<Vec<ConfigFile>, Vec<String>> {
-    let (mut files, mut problems) = (Vec::new(), Vec::new());
-    let mut taken = Taken::default();
+/// Reads each `FILE[=PATH]` of `--file` and `--template`, or returns a message for each invalid one. The recipe provides
+/// the `PATH` of a directory.
+pub(super) fn read(
+    live: &[String],
+    templates: &[String],
+    recipe: Option<&Recipe>,
+) -> Result<Inputs, Vec<String>> {
+    let (mut reader, mut problems) = (Reader::default(), Vec::new());
     for (delivery, arguments) in [(Delivery::Live, live), (Delivery::Template, templates)] {
         for argument in arguments {
-            match read_one(delivery, argument, &mut taken) {
-                Ok(file) => files.push(file),
-                Err(error) => {
-                    problems.push(format!(
-                        "cannot use {} {argument}: {error}",
-                        delivery.flag()
-                    ));
-                }
+            let (source, destination) = match argument.split_once('=') {
+                Some((source, path)) => (Path::new(source), Some(path)),
+                None => (Path::new(argument), None),
+            };
+            let result = if delivery == Delivery::Live && source.is_dir() {
+                reader.add_directory(source, destination, recipe)
+            } else {
+                reader.add_file(delivery, source, destination)
+            };
+            if let Err(error) = result {
+                let flag = delivery.flag();
+                problems.push(format!("cannot use {flag} {argument}: {error}"));
             }
         }
     }
     if problems.is_empty() {
-        Ok(files)
+        Ok(reader.inputs)
     } else {
         Err(problems)
     }
 }
 
-fn read_one(
-    delivery: Delivery,
-    argument: &str,
-    taken: &mut Taken,
-) -> Result<ConfigFile, FileError> {
-    let (source, destination) = match argument.split_once('=') {
-        Some((source, path)) => (source, Some(parse_destination(path, &taken.destinations)?)),
-        None => (argument, None),
-    };
-    let path = relative_path(source.as_ref())?;
-    if taken.paths.contains(&path) {
-        return Err(FileError::Duplicate);
+impl Reader {
+    fn add_file(
+        &mut self,
+        delivery: Delivery,
+        source: &Path,
+        destination: Option<&str>,
+    ) -> Result<(), FileError> {
+        let destination = destination.map(|it| parse_destination(it, &self.destinations));
+        let destination = destination.transpose()?;
+        let file = self.read_file(delivery, source)?;
+        self.destinations
+            .extend(destination.iter().map(PathBuf::from));
+        self.inputs.files.push(ConfigFile {
+            destination,
+            ..file
+        });
+        Ok(())
     }
-    let mut bytes = Vec::new();
-    if File::open(source)?
-        .take(MAX_BYTES as u64)
-        .read_to_end(&mut bytes)?
-        == MAX_BYTES
-    {
-        return Err(FileError::TooLarge);
-    }
-    let content = match delivery {
-        Delivery::Live => bytes,
-        Delivery::Template => {
-            escape(str::from_utf8(&bytes).map_err(|_| FileError::Binary)?).into_bytes()
+
+    fn add_directory(
+        &mut self,
+        source: &Path,
+        destination: Option<&str>,
+        recipe: Option<&Recipe>,
+    ) -> Result<(), FileError> {
+        let path = relative_path(source)?;
+        if path.is_empty() {
+            return Err(FileError::WorkingDirectory);
         }
-    };
-    if let Some(defect) = Defect::find(&content) {
-        return Err(FileError::Content(defect));
+        let destination = destination.or_else(|| known_directory(recipe?, &path));
+        let destination = destination.ok_or(FileError::UnknownPlace)?;
+        let destination = destination.trim_end_matches('/');
+        if SYSTEM_DIRECTORIES.contains(&destination) {
+            return Err(FileError::SystemDirectory(destination.to_owned()));
+        }
+        let destination = parse_destination(destination, &self.destinations)?;
+        self.destinations.insert(PathBuf::from(&destination));
+
+        // The key of each file starts with the directory's path.
+        path_key::encode(&format!("{path}/file"))?;
+        let entries = WalkDir::new(&path).min_depth(1).follow_links(true);
+        let entries = entries.sort_by_file_name().into_iter();
+        for entry in entries.filter_entry(|it| !is_skipped(&it.file_name().to_string_lossy())) {
+            let entry = match entry {
+                Ok(entry) => entry,
+                // The lock file of Emacs is a dangling link.
+                Err(error)
+                    if error
+                        .path()
+                        .and_then(Path::file_name)
+                        .is_some_and(|it| is_skipped(&it.to_string_lossy())) =>
+                {
+                    continue;
+                }
+                Err(error) => return Err(io::Error::other(error).into()),
+            };
+            let file = match entry.file_type() {
+                kind if kind.is_dir() => continue,
+                kind if kind.is_file() => self.read_file(Delivery::Live, entry.path()),
+                _ => Err(FileError::Special),
+            };
+            let file = file.map_err(|error| FileError::InDirectory {
+                path: entry.path().display().to_string(),
+                source: Box::new(error),
+            })?;
+            self.inputs.files.push(ConfigFile {
+                destination: Some(file.path.replacen(&path, &destination, 1)),
+                is_in_live_directory: true,
+                ..file
+            });
+        }
+        self.inputs
+            .directories
+            .push(LiveDirectory { path, destination });
+        Ok(())
     }
-    let file = ConfigFile {
-        delivery,
-        path,
-        content,
-        destination,
-    };
-    let bytes = taken.bytes.entry(file.directory()).or_default();
-    let size = file.size();
-    if *bytes + size > MAX_BYTES {
-        return Err(FileError::TooLarge);
+
+    /// Returns a file without a destination.
+    fn read_file(&mut self, delivery: Delivery, source: &Path) -> Result<ConfigFile, FileError> {
+        let path = relative_path(source)?;
+        if self.paths.contains(&path) {
+            return Err(FileError::Duplicate);
+        }
+        if delivery == Delivery::Live {
+            path_key::encode(&path)?;
+        }
+        let mut bytes = Vec::new();
+        let mut reader = File::open(source)?.take(config_maps::MAX_BYTES as u64);
+        if reader.read_to_end(&mut bytes)? == config_maps::MAX_BYTES {
+            return Err(SizeError::Bytes(delivery).into());
+        }
+        let content = match delivery {
+            Delivery::Live => bytes,
+            Delivery::Template => {
+                escape(str::from_utf8(&bytes).map_err(|_| FileError::Binary)?).into_bytes()
+            }
+        };
+        if let Some(defect) = Defect::find(&content) {
+            return Err(FileError::Content(defect));
+        }
+        let file = ConfigFile {
+            delivery,
+            path,
+            content,
+            destination: None,
+            is_in_live_directory: false,
+        };
+        self.sizes.add(&file)?;
+        self.paths.insert(file.path.clone());
+        Ok(file)
     }
-    *bytes += size;
-    taken.paths.insert(file.path.clone());
-    taken
-        .destinations
-        .extend(file.destination.iter().map(PathBuf::from));
-    Ok(file)
+}
+
+/// Returns whether an entry of a directory belongs to an editor or to Git.
+fn is_skipped(name: &str) -> bool {
+    is_ignored_file(name) || name == ".git"
+}
+
+/// Returns the recipe's directory that has the same name as the user's.
+fn known_directory<'a>(recipe: &'a Recipe, path: &str) -> Option<&'a str> {
+    let end = format!("/{}/", path.rsplit('/').next()?);
+    let mut targets = recipe.files.entries().map(|(_, target)| target);
+    targets.find(|target| target.ends_with(&end))
 }
 
 /// Sets the destination of each file for which `paths` has one, and returns a message for each that is taken.
 pub(super) fn set_destinations(
-    files: &mut [ConfigFile],
+    Inputs { files, directories }: &mut Inputs,
     paths: impl Iterator<Item = Option<String>>,
 ) -> Vec<String> {
     let given = files.iter().filter_map(|file| file.destination.as_ref());
+    let given = given.chain(directories.iter().map(|it| &it.destination));
     let mut taken: BTreeSet<_> = given.map(PathBuf::from).collect();
     let mut problems = Vec::new();
     for (file, path) in files.iter_mut().zip(paths) {
@@ -249,7 +364,7 @@ pub(super) fn set_destinations(
 fn parse_destination(text: &str, taken: &BTreeSet<PathBuf>) -> Result<String, FileError> {
     let path = Path::new(text);
     match Link::parse(&format!("file={text}")).as_deref() {
-        Ok([link]) if link.path == path && !path.starts_with("/kubesup") => {}
+        Ok([link]) if link.path == path && !RESERVED.iter().any(|it| path.starts_with(it)) => {}
         _ => return Err(FileError::Destination),
     }
     // The paths under a directory sort directly after it.
@@ -283,48 +398,4 @@ pub(super) fn relative_path(source: &Path) -> Result<String, FileError> {
         names.push(name);
     }
     Ok(names.join("/"))
-}
-
-/// A directory of files. It needs its own ConfigMap, because a key cannot contain a slash.
-#[derive(Serialize)]
-pub(super) struct Directory {
-    /// The path in the project, such as `config/conf.d`.
-    path: String,
-    /// The path under `files/` or `config/`, such as `conf.d`, or `None` for that directory itself.
-    subdirectory: Option<String>,
-    /// The end of the ConfigMap's name, and the name of its volume if it has one, such as `config-conf-d`.
-    suffix: String,
-    /// The paths of the files in the project.
-    files: Vec<String>,
-}
-
-/// Returns each directory that has a file with this delivery. The result for templates always includes `config`, which
-/// the user can fill later.
-pub(super) fn directories(all: &[ConfigFile], delivery: Delivery) -> Vec<Directory> {
-    let mut files: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    if delivery == Delivery::Template {
-        files.insert(delivery.directory().to_owned(), Vec::new());
-    }
-    for file in all.iter().filter(|file| file.delivery == delivery) {
-        let siblings = files.entry(file.directory()).or_default();
-        siblings.push(file.project_path());
-    }
-    let mut directories: Vec<Directory> = Vec::new();
-    let mut suffixes = BTreeSet::new();
-    for (path, files) in files {
-        let mut suffix = path
-            .to_ascii_lowercase()
-            .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
-        suffix.truncate(MAX_VOLUME_BYTES);
-        while suffix.ends_with('-') || !suffixes.insert(suffix.clone()) {
-            suffix += &directories.len().to_string();
-        }
-        directories.push(Directory {
-            subdirectory: path.split_once('/').map(|(_, rest)| rest.to_owned()),
-            path,
-            suffix,
-            files,
-        });
-    }
-    directories
 }

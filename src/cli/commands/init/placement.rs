@@ -9,7 +9,7 @@ use kubesup_settings::paths::SERVICES;
 use super::container::Container;
 use super::files::{ConfigFile, relative_path};
 use super::{Warning, shell_line};
-use crate::commands::setup::paths::SYSTEM_DIRECTORIES;
+use crate::commands::setup::paths::{SYSTEM_DIRECTORIES, parent};
 use crate::commands::setup::user::User;
 
 /// A user other than root needs a link in one of the [`SYSTEM_DIRECTORIES`].
@@ -26,7 +26,7 @@ pub(super) struct PlacementError(String);
 pub(super) struct Placement<'a> {
     /// Each file, and the path at which the program reads it.
     paths: Vec<(&'a ConfigFile, String)>,
-    /// The items of the `link` setting.
+    /// The items of the `link` setting for single files.
     pub(super) links: Vec<String>,
     /// The directories that a writable copy replaces, so that a user other than root can create the links. None of
     /// them is inside another.
@@ -48,6 +48,11 @@ impl<'a> Placement<'a> {
                 placement.paths.push((file, written));
                 continue;
             };
+            // The volume of its directory provides the file.
+            if file.is_in_live_directory {
+                placement.paths.push((file, destination.clone()));
+                continue;
+            }
             if container.user != User::Root {
                 let directory = parent(destination);
                 if !SYSTEM_DIRECTORIES.contains(&directory) {
@@ -167,12 +172,4 @@ fn flag_before<'a>(file: &ConfigFile, index: usize, word: &'a str) -> Option<&'a
     let (flag, value) = word.split_at(word.rfind('=').map_or(0, |at| at + 1));
     let is_file = relative_path(value.as_ref()).is_ok_and(|path| path == file.path);
     (is_file || file.destination.as_deref() == Some(value)).then_some(flag)
-}
-
-/// Returns the directory of an absolute path.
-pub(super) fn parent(path: &str) -> &str {
-    Path::new(path)
-        .parent()
-        .and_then(Path::to_str)
-        .unwrap_or("/")
 }

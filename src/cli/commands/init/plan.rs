@@ -6,8 +6,9 @@ use kubesup_recipes::workload::Kind;
 use kubesup_recipes::{Placeholders, Recipe, for_image};
 
 use super::arguments::Arguments;
+use super::config_maps::Sizes;
 use super::container::{self, Container};
-use super::files::{ConfigFile, Delivery};
+use super::files::{ConfigFile, Delivery, Inputs, LiveDirectory};
 use super::placement::{self, Placement};
 use super::storage::Claims;
 use super::{Warning, recipe};
@@ -28,6 +29,7 @@ pub(super) struct Plan {
     pub(super) recipe: Recipe,
     /// The user's files, followed by the recipe's scripts.
     pub(super) files: Vec<ConfigFile>,
+    pub(super) directories: Vec<LiveDirectory>,
     pub(super) container: Container,
     pub(super) reload: Reload,
     pub(super) claims: Claims,
@@ -41,7 +43,7 @@ impl Plan {
         arguments: &Arguments,
         name: String,
         chosen: Option<&Recipe>,
-        mut files: Vec<ConfigFile>,
+        mut inputs: Inputs,
         image: Option<&Config>,
     ) -> Result<Plan, Vec<String>> {
         let mut warnings = Vec::new();
@@ -50,10 +52,13 @@ impl Plan {
         let replicas = recipe.replicas.map(|count| count.get().into());
         let replicas = arguments.replicas.or(replicas).unwrap_or(DEFAULT_REPLICAS);
 
-        let mut problems = recipe::place_files(&recipe, arguments, &mut files);
-        let main = recipe::main_file(&recipe, arguments, &files);
+        let mut problems = recipe::place_files(&recipe, arguments, &mut inputs);
+        let main = recipe::main_file(&recipe, arguments, &inputs.files);
+        if main.is_none() && arguments.program.command.is_empty() {
+            problems.extend(recipe::hidden_main_file(&recipe, &inputs));
+        }
         // The commands and the settings of a recipe are about a file.
-        let has_settings = chosen.is_some() && !files.is_empty();
+        let has_settings = chosen.is_some() && arguments.has_files();
         if !has_settings {
             recipe.command.clear();
             recipe.required_lines = None;
@@ -75,8 +80,12 @@ impl Plan {
         let container = Container::new(arguments, &recipe, image, ports, &reload, &mut warnings);
         let mut commands = reload.commands();
         commands.push(container.command.clone());
-        recipe::add_scripts(&recipe, &commands, &mut files);
-        let claims = Claims::new(arguments, &recipe, kind, image, &mut warnings);
+        let Inputs {
+            mut files,
+            directories,
+        } = inputs;
+        recipe::add_scripts(&recipe, arguments, &commands, &mut files);
+        let claims = Claims::new(arguments, &recipe, kind, image, &directories, &mut warnings);
         let claims = claims.unwrap_or_else(|error| {
             problems.push(error.to_string());
             Claims::default()
@@ -88,6 +97,7 @@ impl Plan {
             replicas: (kind != Kind::DaemonSet).then_some(replicas),
             recipe,
             files,
+            directories,
             container,
             reload,
             claims,
@@ -95,6 +105,7 @@ impl Plan {
         };
         problems.extend(plan.reload.conflicts(&arguments.program, has_live_files));
         problems.extend(plan.missing_port());
+        problems.extend(plan.oversized_script());
         problems.extend(plan.find_unused_files(has_settings));
         problems.extend(plan.missing_flags(arguments, has_settings));
         if !problems.is_empty() {
@@ -118,6 +129,18 @@ impl Plan {
             warnings.push(Warning::UncheckedFile(path.to_owned()));
         }
         Ok((placement, warnings))
+    }
+
+    /// The user's own files are already known to fit.
+    fn oversized_script(&self) -> Option<String> {
+        let mut sizes = Sizes::default();
+        self.files.iter().find_map(|file| {
+            let error = sizes.add(file).err()?;
+            Some(format!(
+                "cannot add the recipe's script {}: {error}",
+                file.path
+            ))
+        })
     }
 
     fn missing_port(&self) -> Option<String> {

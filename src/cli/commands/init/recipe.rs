@@ -6,7 +6,7 @@ use kubesup_recipes::workload::Port;
 use kubesup_recipes::{Placeholders, Recipe};
 
 use super::arguments::Arguments;
-use super::files::{self, ConfigFile, Delivery};
+use super::files::{self, ConfigFile, Delivery, Inputs};
 use super::placement::is_named;
 use crate::commands::setup::reload::Reload;
 
@@ -16,8 +16,9 @@ use crate::commands::setup::reload::Reload;
 pub(super) fn place_files(
     recipe: &Recipe,
     arguments: &Arguments,
-    files: &mut [ConfigFile],
+    inputs: &mut Inputs,
 ) -> Vec<String> {
+    let files = &inputs.files;
     let helpers = Reload::from_flags(&arguments.program).commands();
     let place = |file: &ConfigFile| {
         let is_script = helpers.iter().any(|helper| is_named(file, helper));
@@ -31,6 +32,7 @@ pub(super) fn place_files(
     let places: Vec<_> = files.iter().map(place).collect();
     // A lone file with an unknown name is probably the main file, which the program would not find under that name.
     let is_any_known = places.iter().flatten().any(|place| !place.is_fallback)
+        || !inputs.directories.is_empty()
         || files
             .iter()
             .any(|it| it.destination.is_some() || is_named(it, &arguments.program.command));
@@ -38,7 +40,7 @@ pub(super) fn place_files(
         return Vec::new();
     }
     let paths = places.into_iter().map(|place| Some(place?.path));
-    files::set_destinations(files, paths)
+    files::set_destinations(inputs, paths)
 }
 
 /// Returns the user's file that `{{file}}` and `{{name}}` refer to.
@@ -65,6 +67,17 @@ pub(super) fn main_file<'a>(
         .or_else(|| candidates().find(|file| is_named(file, &arguments.program.command)))
 }
 
+/// Returns a message if a directory hides the image's main file, and does not have one of its own.
+pub(super) fn hidden_main_file(recipe: &Recipe, inputs: &Inputs) -> Option<String> {
+    let (_, main) = recipe.files.main()?;
+    let directory = inputs.directories.iter().find(|it| it.covers(main))?;
+    let expected = main.replacen(&directory.destination, &directory.path, 1);
+    Some(format!(
+        "cannot use --file {}: it hides the image's {main}; add {expected}, or name your main file in the command after --",
+        directory.path
+    ))
+}
+
 /// Returns the values of the placeholders. Without a main file, the program reads the one in its image.
 pub(super) fn placeholders(
     recipe: &Recipe,
@@ -88,12 +101,16 @@ pub(super) fn placeholders(
 }
 
 /// Adds each script of the recipe that one of the commands names, unless the user has passed a file with its name.
-pub(super) fn add_scripts(recipe: &Recipe, commands: &[Vec<String>], files: &mut Vec<ConfigFile>) {
-    let has_live_files = files.iter().any(|file| file.delivery == Delivery::Live);
-    let delivery = if has_live_files {
-        Delivery::Live
-    } else {
+pub(super) fn add_scripts(
+    recipe: &Recipe,
+    arguments: &Arguments,
+    commands: &[Vec<String>],
+    files: &mut Vec<ConfigFile>,
+) {
+    let delivery = if arguments.files.is_empty() {
         Delivery::Template
+    } else {
+        Delivery::Live
     };
     for (name, text) in &recipe.scripts {
         let script = ConfigFile::script(delivery, name, text);

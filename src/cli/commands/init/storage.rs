@@ -7,6 +7,7 @@ use kubesup_recipes::workload::{Kind, Storage, Volume};
 
 use super::Warning;
 use super::arguments::Arguments;
+use super::files::LiveDirectory;
 use crate::commands::setup::image::Config;
 
 /// The size of a claim, unless a flag or the recipe sets one.
@@ -38,6 +39,11 @@ pub(super) enum StorageError {
         "cannot use the image's volume {path}: {reason}; pass --volume PATH, or --storage none"
     )]
     InvalidVolume { path: String, reason: &'static str },
+    #[error(
+        "cannot keep the data in {path}, because --file {directory} makes it read-only; keep the data in another \
+         directory, and pass that to --volume, or pass each file of {directory} instead"
+    )]
+    InLiveDirectory { path: String, directory: String },
 }
 
 impl Claims {
@@ -47,6 +53,7 @@ impl Claims {
         recipe: &Recipe,
         kind: Kind,
         image: Option<&Config>,
+        live: &[LiveDirectory],
         warnings: &mut Vec<Warning>,
     ) -> Result<Claims, StorageError> {
         let storage = match (&arguments.storage, &recipe.storage) {
@@ -58,7 +65,15 @@ impl Claims {
             Some(Storage::Size(size)) => size,
             None => DEFAULT_SIZE,
         };
-        let volumes = volumes(arguments, recipe, image)?;
+        let volumes = volumes(arguments, recipe, image, live)?;
+        for path in volumes.iter().map(Volume::path) {
+            if let Some(directory) = live.iter().find(|it| it.covers(path)) {
+                return Err(StorageError::InLiveDirectory {
+                    path: path.to_owned(),
+                    directory: directory.path.clone(),
+                });
+            }
+        }
         if volumes.is_empty() {
             return match image {
                 _ if storage.is_none() => {
@@ -100,6 +115,7 @@ fn volumes(
     arguments: &Arguments,
     recipe: &Recipe,
     image: Option<&Config>,
+    live: &[LiveDirectory],
 ) -> Result<BTreeSet<Volume>, StorageError> {
     let named = [&arguments.volumes, &recipe.volumes];
     if let Some(named) = named.into_iter().find(|it| !it.is_empty()) {
@@ -107,11 +123,13 @@ fn volumes(
     }
     let mut volumes = BTreeSet::new();
     for path in image.map_or_default(Config::volumes) {
-        let volume = path.parse().map_err(|reason| StorageError::InvalidVolume {
+        let volume: Volume = path.parse().map_err(|reason| StorageError::InvalidVolume {
             path: path.to_owned(),
             reason,
         })?;
-        if !recipe.disposable_volumes.contains(&volume) {
+        // An image can declare its configuration directory as a volume.
+        let is_configuration = live.iter().any(|it| it.destination == volume.path());
+        if !is_configuration && !recipe.disposable_volumes.contains(&volume) {
             volumes.insert(volume);
         }
     }

@@ -2,10 +2,10 @@
 
 use kubesup_settings::Reconfigure;
 
-use super::placement::parent;
 use super::shell_line;
 use crate::commands::setup::flags::Flags;
 use crate::commands::setup::image::ReadError;
+use crate::commands::setup::paths::parent;
 use crate::commands::setup::reload::Reload;
 
 /// A way in which the project may differ from the user's intent.

@@ -32,19 +32,22 @@ replacements:
 {{/if}}
 {{/if}}
 configMapGenerator:
-{{#if live_directories}}
-  # Your files, with one ConfigMap for each directory. kubesup watches these ConfigMaps, so their names are fixed, and
-  # an edit replaces no Pod. `kubectl rollout undo` does not restore them: revert the edit instead.
-{{#if links}}
-  # If the program reads a new file at a fixed path, also add it to kubesup.dev/link in {{resource}}.yaml.
-{{/if}}
+{{#if has_live_files}}
+  # Your files. They share one ConfigMap, so an edit arrives whole or not at all. kubesup watches it, so its name is
+  # fixed, and an edit replaces no Pod. `kubectl rollout undo` does not restore the files: revert the edit instead.
+  # List a file in a subdirectory with a key that has two dots for each slash: DIR..FILE=files/DIR/FILE
 {{#each live_directories}}
-  - name: {{@root.name}}-{{suffix}}
+  # To add or remove a file in files/{{source}}/, change only this list. That replaces no Pod either.
+{{/each}}
+{{#if has_file_links}}
+  # If the program reads another new file at a fixed path, also add it to kubesup.dev/link in {{resource}}.yaml, which
+  # replaces the Pods. If it reads all files of a directory, `kubesup init --file DIR=PATH` avoids that step.
+{{/if}}
+  - name: {{name}}-files
     options: {disableNameSuffixHash: true}
     files:
-{{#each files}}
+{{#each live_entries}}
       - {{this}}
-{{/each}}
 {{/each}}
 
 {{/if}}
@@ -71,7 +74,7 @@ configMapGenerator:
       # - hooks/health-check
       # - hooks/reconfigure
   # The templates, which kubesup renders to /kubesup/svc/{{name}}/config/.
-{{#if links}}
+{{#if has_file_links}}
   # If the program reads a new template at a fixed path, also add it to kubesup.dev/link in {{resource}}.yaml.
 {{/if}}
 {{#each template_directories}}

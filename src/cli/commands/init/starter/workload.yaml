@@ -27,10 +27,10 @@ spec:
         # These volumes need not outlive the Pod, so they must not keep Cluster Autoscaler from removing a node.
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: kubesup-binary,kubesup-disk{{#each copies}},links-{{@index}}{{/each}}
         kubesup.dev/service: {{yaml_name}}
-{{#if live_directories}}
-        # The ConfigMaps of your files, which kubesup watches and writes to /kubesup/svc/{{name}}/files/.
-        # Add any other object at the end of the list, because names/transformers.yaml depends on the order.
-        kubesup.dev/files: {{#each live_directories}}{{#unless @first}}, {{/unless}}{{@root.name}}-{{suffix}}{{#if subdirectory}}={{subdirectory}}{{/if}}{{/each}}
+{{#if has_live_files}}
+        # kubesup watches the ConfigMap of the volume files, and writes it to /kubesup/svc/{{name}}/files/.
+        # With =*, two dots in a key stand for a slash.
+        kubesup.dev/files: volume/files=*
 {{/if}}
 {{#if has_package}}
         kubesup.dev/config: {{name}}-values
@@ -197,6 +197,13 @@ spec:
             - name: links-{{@index}}
               mountPath: {{path}}
 {{/each}}
+{{#each live_directories}}
+            # kubesup keeps the files of files/{{source}}/ in this volume. The second mount hides the image's directory.
+            - {name: {{volume}}, mountPath: {{written~}} }
+            - name: {{volume}}
+              mountPath: {{path}}
+              readOnly: true
+{{/each}}
 {{#each claims}}
             # The program's data, which outlives the Pod.
             - name: {{name}}
@@ -218,6 +225,14 @@ spec:
 {{/if}}
       volumes:
 {{> volumes}}
+{{#if has_live_files}}
+        # No container mounts this volume. It names the ConfigMap in a field that kustomize updates in an overlay.
+        - name: files
+          configMap: {name: {{name}}-files}
+{{/if}}
+{{#each live_directories}}
+        - {name: {{volume}}, emptyDir: {medium: Memory}}
+{{/each}}
 {{#each copies}}
         - {name: links-{{@index}}, emptyDir: {}}
 {{/each}}

@@ -13,9 +13,7 @@ nameReference:
       - {kind: {{kind}}, path: spec/template/metadata/annotations/kubesup.dev\/config}
       - {kind: {{kind}}, path: spec/template/metadata/annotations/kubesup.dev\/templates}
       - {kind: {{kind}}, path: spec/template/metadata/annotations/kubesup.dev\/hooks}
-{{#unless live_directories}}
       - {kind: {{kind}}, path: spec/template/metadata/annotations/kubesup.dev\/files}
-{{/unless}}
       - {kind: {{kind}}, path: spec/template/metadata/annotations/kubesup.dev\/env}
   - kind: Secret
     fieldSpecs:
