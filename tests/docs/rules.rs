@@ -230,6 +230,10 @@ pub enum BlockKind {
     Services,
     /// A part of a project, which `tests/node/readme.sh` or `tests/node/agent.sh` deploys.
     Project,
+    /// The reason for a longer window, whose text the unit tests of `rollout/window.rs` assert.
+    Window,
+    /// A part of a recipe or of a container. Only the feature is tested, not the block.
+    Fragment,
     /// A file for another tool. It is not tested.
     OtherTool,
 }
@@ -260,7 +264,10 @@ const FILES: &[(&str, &str, BlockKind)] = &[
         "If an image and a live file ",
         BlockKind::RolloutFailure,
     ),
+    ("text", "window    ", BlockKind::Window),
     ("text", "", BlockKind::Message),
+    ("yaml", "adoption:", BlockKind::Fragment),
+    ("yaml", "livenessProbe:", BlockKind::Fragment),
     ("yaml", "resources:", BlockKind::Project),
     ("yaml", "images:", BlockKind::Project),
     ("yaml", "configMapGenerator:", BlockKind::Project),
