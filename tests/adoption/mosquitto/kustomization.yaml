@@ -1,0 +1,7 @@
+resources:
+- statefulset.yaml
+- service.yaml
+configMapGenerator:
+- name: broker
+  files:
+  - mosquitto.conf
