@@ -176,7 +176,7 @@ bench: build-optimized ## Measure one Pod and one rollout [PART=start] [COMPARE=
 	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
 	KUBESUP_BINARY="$(CURDIR)/$(optimized)" KUBESUP_COMPARE="$(COMPARE)" $(bench) budgets -- $(PART)
 
-bench-inputs: build ## Measure check, render and init with large inputs [ONLY=check]
+bench-inputs: build ## Measure adopt, check, render and init with large inputs [ONLY=check]
 	tests/benches/scaling.py $(binaries)/kubesup $(if $(ONLY),--only $(ONLY))
 
 fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [PART=canary]

@@ -118,6 +118,43 @@ spec: {selector: {app: app-0}, ports: [{port: 8080}]}
     return ["check", "-f", "all.yaml", "--package", "package"]
 
 
+def plain_workloads(_binary: Path, directory: Path, size: int) -> list[str]:
+    """Writes workloads without kubesup. They name their command and their user, so no tool must read the image."""
+    workload = """\
+# The site.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: app-0}
+spec:
+  replicas: 3
+  selector: {matchLabels: {tier: web, app: app-0}}
+  template:
+    metadata:
+      labels: {tier: web, app: app-0}
+    spec:
+      containers:
+        - name: app
+          image: example.invalid/nginx
+          command: [nginx, -g, daemon off;]
+          securityContext: {runAsUser: 101}
+          readinessProbe: {httpGet: {path: /, port: 8080}}
+          volumeMounts: [{name: conf, mountPath: /etc/nginx/conf.d}]
+      volumes: [{name: conf, configMap: {name: app-0}}]
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: app-0}
+data: {default.conf: "server { listen 8080; }"}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: app-0}
+spec: {selector: {tier: web, app: app-0}, ports: [{port: 8080}]}
+"""
+    (directory / "all.yaml").write_text("---\n".join(workload.replace("app-0", f"app-{n}") for n in range(size)))
+    return ["adopt", "-f", "all.yaml", "--recipe", "nginx"]
+
+
 def files(has_paths: bool) -> Prepare:
     def prepare(_binary: Path, directory: Path, size: int) -> list[str]:
         arguments = ["init", "project", *INIT_FLAGS]
@@ -141,6 +178,7 @@ CASES = [
     Case("render: backslashes", 200, template("\\")),
     Case("render: escaped braces", 500, template("\\{{ $value }}\n")),
     Case("check: workloads", 10, workloads),
+    Case("adopt: workloads", 10, plain_workloads),
     Case("init: files", 100, files(has_paths=False)),
     Case("init: files with paths", 100, files(has_paths=True)),
 ]

@@ -20,6 +20,7 @@ set -euo pipefail
 . "$here/readme/token.sh"
 . "$here/readme/leader.sh"
 . "$here/readme/guide.sh"
+. "$here/readme/adopt.sh"
 
 test_example() {
   local command steps pids page=examples/demo/README.md#run-it-in-a-cluster
@@ -43,7 +44,7 @@ test_example() {
 prepare_node
 serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
 # The longest tests go first. They mostly wait near their end, and the others use that time.
-[ $# -gt 0 ] || set -- leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily secret kinds udp \
+[ $# -gt 0 ] || set -- adopt leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily secret kinds udp \
   hang tutorial project_guides project leader_release password file_environments chart_token unknown_annotation \
   renewal key_on_disk project_token key crash example experiment
 # shellcheck disable=SC2034 # The condition of `await` uses it.

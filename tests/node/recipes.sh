@@ -24,32 +24,6 @@ replace_pod() {
   k delete pod "$(first_pod)" >/dev/null
   expect 0 "kubectl rollout status $kind/app && kubesup rollout status $kind/app --wait"
 }
-# Prints the number of Pods that have started their program more than once.
-restarted_programs() {
-  local pod
-  for pod in $(project_pods '{.metadata.name}'); do k logs "$pod" | grep -c 'main process started'; done | grep -cvx 1 || true
-}
-
-# Creates a volume for each of the namespace's claims, because the node has no provisioner.
-provide_volumes() {
-  local claim path
-  await "the StatefulSet has a claim" 60 'k get pvc -o name | grep .'
-  for claim in $(k get pvc --no-headers | awk '$2 == "Pending" { print $1 }'); do
-    path=/run/volumes/$suite-$claim
-    mkdir -p "$path/lost+found"
-    k --user=node create -f - >/dev/null <<VOLUME
-apiVersion: v1
-kind: PersistentVolume
-metadata: {name: $suite-$claim}
-spec:
-  accessModes: [ReadWriteOnce]
-  capacity: {storage: 1Gi}
-  claimRef: {namespace: $suite, name: $claim}
-  local: {path: $path}
-  nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}]}}
-VOLUME
-  done
-}
 deploy_with_storage() {
   kind=statefulset
   k apply -k app >/dev/null

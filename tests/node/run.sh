@@ -111,6 +111,9 @@ run_on_node "$here/starts.sh"
 echo "# recipes"
 run_on_node "$here/recipes.sh"
 
+echo "# adopted workloads"
+run_on_node "$here/adopt.sh"
+
 echo "# a fix for an outage, next to a damaged Pod"
 run_on_node "$here/outage.sh"
 
