@@ -206,6 +206,7 @@ fn missing_state(target: &Target<'_>) -> Option<Finding> {
     let text = format!("the manifests lack ConfigMap {state}, which the canary needs");
     let suggestion = [
         "add the output of kubesup rbac to the manifests, or running Pods do not apply edits",
+        "in an overlay that renames an adopted workload, run this instead: kubesup adopt -k OVERLAY",
         "in an overlay that renames a project, add this instead: transformers: [PROJECT_DIR/names]",
     ];
     Some(

@@ -1,5 +1,6 @@
 //! Tests the commands and flags of the command line.
 
+mod adopt;
 mod chart;
 mod check;
 mod copy;

@@ -199,7 +199,7 @@ fn time_to_fail(probe: &Probe) -> Duration {
 }
 
 /// Returns how long the kubelet ignores the liveness probe of a container that is starting.
-fn startup_time(container: &Container) -> Duration {
+pub fn startup_time(container: &Container) -> Duration {
     let delay = |probe: &Probe| seconds(probe.initial_delay_seconds, 0);
     let startup =
         (container.startup_probe.as_ref()).map_or_default(|it| delay(it) + time_to_fail(it));

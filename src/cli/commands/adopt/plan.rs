@@ -123,8 +123,11 @@ impl<'a> Planner<'a> {
             port,
             &mut command,
         );
-        // The requirements of a recipe are about the whole command.
-        if has_command || image.is_ok() {
+        // The requirements of a recipe are about the whole command, and about all files.
+        let lacks_files = refusals
+            .iter()
+            .any(|it| matches!(it, Refusal::MissingConfigMap(_)));
+        if (has_command || image.is_ok()) && !lacks_files {
             refusals.extend(applied.refusals(flags, &selection, &command, container));
         }
 

@@ -1,5 +1,7 @@
 //! Turns the readiness probe into the health check, and keeps the liveness probe from killing a planned restart.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::{Container, PodSpec, Probe};
 use kubesup_recipes::workload::Port;
 use kubesup_settings::HealthCheck;
@@ -20,6 +22,12 @@ const GRACE_SECONDS: i64 = 30;
 
 /// The default of `health-check-timeout`, which is also the time that kubesup gets to respond to a probe.
 const KUBESUP_TIMEOUT_SECONDS: i32 = 5;
+
+/// The default of `rollout-timeout`.
+const ROLLOUT_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// The time that a program gets to become healthy after it has started.
+const READINESS_ALLOWANCE: Duration = Duration::from_mins(1);
 
 /// The origin of the health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,13 +109,16 @@ fn request(probe: &Probe, container: &Container) -> Result<String, String> {
     Ok(check)
 }
 
-/// Returns the settings with which the health check tolerates as much as the readiness probe did.
+/// Returns the settings with which kubesup tolerates as much as the readiness probe and the startup probe do.
 pub(super) fn timing(container: &Container) -> Vec<(&'static str, String)> {
-    let Some(probe) = &container.readiness_probe else {
-        return Vec::new();
-    };
+    let probe = container.readiness_probe.clone().unwrap_or_default();
+    let startup = probes::startup_time(container) + READINESS_ALLOWANCE;
     let seconds = |it: i32| format!("{it}s");
     let settings = [
+        (
+            "rollout-timeout",
+            (startup > ROLLOUT_TIMEOUT).then(|| format!("{}s", startup.as_secs())),
+        ),
         (
             "health-check-interval",
             probe
@@ -170,21 +181,19 @@ impl Liveness {
             let timeout = field(probe.timeout_seconds, TIMEOUT_SECONDS);
             return Some(Liveness::Wrapped { check, timeout });
         }
-        let period = |probe: &Probe| field(probe.period_seconds, PERIOD_SECONDS);
-        let failures = |probe: &Probe| field(probe.failure_threshold, FAILURE_THRESHOLD);
-        let delay = |probe: &Probe| i64::from(probe.initial_delay_seconds.unwrap_or_default());
-        let startup = container.startup_probe.as_ref();
-        let startup = startup.map_or(0, |it| {
-            delay(it) + i64::from(period(it)) * i64::from(failures(it))
-        });
         let stop = spec
             .termination_grace_period_seconds
             .unwrap_or(GRACE_SECONDS);
         let restart = stop
-            .saturating_add(startup.max(delay(probe)))
-            .unsigned_abs();
-        let added = restart.div_ceil(period(probe).unsigned_abs().into());
-        let failures = failures(probe).saturating_add(added.try_into().unwrap_or(i32::MAX));
+            .unsigned_abs()
+            .saturating_add(probes::startup_time(container).as_secs());
+        let added = restart.div_ceil(
+            field(probe.period_seconds, PERIOD_SECONDS)
+                .unsigned_abs()
+                .into(),
+        );
+        let failures = field(probe.failure_threshold, FAILURE_THRESHOLD)
+            .saturating_add(added.try_into().unwrap_or(i32::MAX));
         Some(Liveness::Tolerant { failures })
     }
 

@@ -167,8 +167,8 @@ impl Applied {
             .unmet(&words, &texts)
             .into_iter()
             .map(str::to_owned);
-        let missing = self.reload.missing_flags().into_iter();
-        let missing = missing.map(|flag| format!("no recipe provides {flag}"));
+        let missing = self.reload.missing_reload_flags().into_iter();
+        let missing = missing.map(|flag| format!("no recipe applies, so pass {flag}"));
         let messages = unmet
             .chain(self.reload.conflicts(flags, true))
             .chain(missing);

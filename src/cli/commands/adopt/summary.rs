@@ -88,9 +88,8 @@ fn describe(plan: &Plan<'_>, view: &View, naming: &Naming) -> String {
     rows.push(("Health check:", format!("{}{origin}", plan.health_check)));
     rows.extend(plan.liveness.as_ref().map(|liveness| {
         let change = match liveness {
-            Liveness::Wrapped { check, .. } if *check == plan.health_check => "the same request, except during a planned restart".to_owned(),
-            Liveness::Wrapped { .. } => "the same request, except during a planned restart; each edit waits until it could have failed".to_owned(),
-            Liveness::Tolerant { failures } => format!("failureThreshold is now {failures}, to outlast a planned restart; each edit waits that long"),
+            Liveness::Wrapped { .. } => "the same request, which now passes during a planned restart".to_owned(),
+Liveness::Tolerant { failures } => format!("failureThreshold is now {failures}, to outlast a planned restart; each edit waits that long"),
         };
         ("Liveness:", change)
     }));

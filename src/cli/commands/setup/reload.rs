@@ -150,6 +150,13 @@ impl Reload {
                 "--health-check with a real request, such as http://pod-ip:80/ or exec:COMMAND",
             );
         }
+        missing.extend(self.missing_reload_flags());
+        missing
+    }
+
+    /// Describes those of the missing flags that are about the reload.
+    pub fn missing_reload_flags(&self) -> Vec<&'static str> {
+        let mut missing = Vec::new();
         if self.reconfigure.is_none() {
             missing.push("--reconfigure with the program's reload, such as signal:HUP, exec:COMMAND or http://:PORT/PATH");
         }
