@@ -105,9 +105,15 @@ fn fixture(name: &str) -> TestDir {
     dir
 }
 
-/// Parses manifests as kubectl does.
 fn parse(manifests: &str) -> Vec<Value> {
-    kubesup_manifests::yaml::read(manifests.as_bytes()).expect(manifests)
+    let documents = serde_yaml::Deserializer::from_str(manifests);
+    documents
+        .map(|it| serde::Deserialize::deserialize(it).expect(manifests))
+        .collect()
+}
+
+fn yaml(value: &Value) -> String {
+    serde_yaml::to_string(value).expect("YAML")
 }
 
 #[track_caller]
@@ -208,11 +214,7 @@ impl Workload {
 
     fn write(&self) -> TestDir {
         let dir = with_image(&self.image);
-        let documents: Vec<_> = self
-            .objects
-            .iter()
-            .map(kubesup_manifests::yaml::write)
-            .collect();
+        let documents: Vec<_> = self.objects.iter().map(yaml).collect();
         dir.write("deploy/all.yaml", &documents.join("---\n"))
             .write("deploy/kustomization.yaml", "resources: [all.yaml]\n");
         dir

@@ -300,3 +300,25 @@ fn reloader_ignores_live_objects() {
     let expected = json!({"reloader.stakater.com/auto": "true", "configmaps.exclude.reloader.stakater.com/reload": "conf"});
     assert_eq!(adopted.objects[0]["metadata"]["annotations"], expected);
 }
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn script_of_recipe_gets_volume_and_temporary_directory() {
+    let mut workload = Workload::new()
+        .config_map("conf", json!({"mosquitto.conf": "listener 1883"}))
+        .container(json!({"image": "eclipse-mosquitto", "volumeMounts": [{"name": "conf", "mountPath": "/mosquitto/config"}]}));
+    workload.image = json!({"Cmd": ["mosquitto", "-c", "/mosquitto/config/mosquitto.conf"]});
+    let adopted = workload.adopt("");
+    assert_eq!(
+        adopted.setting("check"),
+        "sh /kubesup-scripts/check.sh /mosquitto/config/mosquitto.conf"
+    );
+    assert!(
+        super::find(&adopted.objects, "ConfigMap", "web-kubesup")["data"]["check.sh"].is_string()
+    );
+    assert!(adopted.mount("/tmp").is_null());
+    assert_eq!(
+        without_root(workload).adopt("").mount("/tmp")["name"],
+        "kubesup-tmp"
+    );
+}

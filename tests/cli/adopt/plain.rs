@@ -59,7 +59,7 @@ fn other_forms_give_same_result() {
     assert_eq!(parse(&adopt(&dir, &anchored)), expected);
 
     let list = json!({"apiVersion": "v1", "kind": "List", "items": parse(&text)});
-    for list in [kubesup_manifests::yaml::write(&list), format!("{list:#}")] {
+    for list in [super::yaml(&list), format!("{list:#}")] {
         let mut objects = parse(&adopt(&dir, &list));
         let items = objects.remove(0)["items"].take();
         assert_eq!(

@@ -27,7 +27,10 @@ pub(super) fn of_pod(plan: &Plan<'_>) -> BTreeMap<String, Option<String>> {
         .get(SAFE_TO_EVICT)
         .map(String::as_str);
     let copies = plan.layout.directories.iter().filter(|it| it.is_copy);
-    let volumes = own.into_iter().chain(["kubesup-binary", "kubesup-disk"]);
+    let volumes = own
+        .into_iter()
+        .chain(["kubesup-binary", "kubesup-disk"])
+        .chain(plan.adds_tmp.then_some("kubesup-tmp"));
     let volumes: Vec<_> = volumes.chain(copies.map(|it| it.volume.as_str())).collect();
     changes.insert(SAFE_TO_EVICT.to_owned(), Some(volumes.join(",")));
     changes

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::core::v1::Container;
-use kubesup_settings::paths::SERVICES;
+use kubesup_settings::paths::{LIVE_VOLUMES, SERVICES};
 
 use super::inventory::Owner;
 use super::mounts::{File, Mount, Selection, Shape, mount_path, volume_of};
@@ -12,9 +12,6 @@ use super::program::CommandLine;
 use super::refusal::Refusal;
 use crate::commands::setup::paths::SYSTEM_DIRECTORIES;
 use crate::commands::setup::user::User;
-
-/// The directory in which kubesup writes to a volume that is read-only at the program's path.
-pub(super) const WRITABLE: &str = "/kubesup-live";
 
 /// The mode of a ConfigMap's files, and of kubesup's.
 const DEFAULT_MODE: i32 = 0o644;
@@ -61,6 +58,12 @@ impl Place<'_> {
     fn has_read_only_root(&self) -> bool {
         let context = self.container.security_context.as_ref();
         context.and_then(|it| it.read_only_root_filesystem) == Some(true)
+    }
+
+    /// Returns whether a script cannot create a temporary file.
+    pub(super) fn lacks_temporary_directory(&self) -> bool {
+        let mut mounts = self.container.volume_mounts.iter().flatten();
+        self.has_read_only_root() && !mounts.any(|it| mount_path(it).starts_with("/tmp"))
     }
 
     /// Returns whether kubesup can write to each directory of the image.
@@ -165,7 +168,7 @@ impl<'a> Layout<'a> {
         let has_nested = kept.any(|it| it != normal && it.starts_with(&normal));
         let is_read_only = !has_nested && (!is_copy || place.has_read_only_root());
         let index = self.directories.len();
-        let writable = is_read_only.then(|| format!("{WRITABLE}/{index}"));
+        let writable = is_read_only.then(|| format!("{LIVE_VOLUMES}/{index}"));
         self.directories.push(Directory {
             volume: format!("kubesup-live-{index}"),
             path: path.to_owned(),

@@ -185,7 +185,8 @@ fn pod(plan: &Plan<'_>, flags: &Flags) -> Value {
         "has_copies": plan.layout.directories.iter().any(|it| it.is_copy),
         "earlier_containers": earlier.map(|it| scalar(&it.name)).collect::<Vec<_>>(),
         "scripts": (!plan.recipe.scripts.is_empty()).then(|| json!({"name": plan.new_name, "path": SCRIPTS})),
-        "prefix": "kubesup-",
+        "adds_tmp": plan.adds_tmp,
+    "prefix": "kubesup-",
         "token": plan.account.token,
     })
 }

@@ -41,6 +41,8 @@ pub(super) struct Plan<'a> {
     /// The name and the path of each Secret whose change reloads the program.
     pub(super) secrets: Vec<(&'a str, PathBuf)>,
     pub(super) recipe: Applied,
+    /// Whether the recipe's scripts need a volume at `/tmp`.
+    pub(super) adds_tmp: bool,
     pub(super) health_check: String,
     pub(super) health_origin: Origin,
     pub(super) liveness: Option<Liveness>,
@@ -152,6 +154,7 @@ impl<'a> Planner<'a> {
             .or(config.and_then(|it| it.stop_signal()))
             .or(applied.recipe.stop_signal.as_deref());
         Ok(Plan {
+            adds_tmp: !applied.scripts.is_empty() && place.lacks_temporary_directory(),
             owner,
             container,
             name,

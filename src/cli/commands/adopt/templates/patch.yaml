@@ -103,6 +103,9 @@ spec:
 {{#if scripts}}
             - {name: kubesup-scripts, mountPath: {{scripts.path}}, readOnly: true}
 {{/if}}
+{{#if adds_tmp}}
+            - {name: kubesup-tmp, mountPath: /tmp}
+{{/if}}
             # kubesup provides the live files at their previous paths.
 {{#each removed_mounts}}
             - {mountPath: {{this}}, $patch: delete}
@@ -120,4 +123,7 @@ spec:
 {{/each}}
 {{#if scripts}}
         - {name: kubesup-scripts, configMap: {name: {{scripts.name~}} } }
+{{/if}}
+{{#if adds_tmp}}
+        - {name: kubesup-tmp, emptyDir: {}}
 {{/if}}
