@@ -92,11 +92,8 @@ fn min_members(target: &Target<'_>) -> Option<Finding> {
     let (settings, set) = (target.settings, target.objects.stateful_set());
     let replicas = set.and_then(|set| Replicas::of(set).count());
     let needed = settings.min_members.resolve(replicas);
-    let is_parallel = |set: &StatefulSet| {
-        set.spec
-            .iter()
-            .any(|spec| spec.pod_management_policy.as_deref() == Some("Parallel"))
-    };
+    let is_parallel =
+        |set: &StatefulSet| set.spec.pod_management_policy.as_deref() == Some("Parallel");
     let (cause, suggestion) = if needed.is_some_and(|needed| needed <= 1) {
         return None;
     } else if needed.is_none() && pod::stateful_set(&target.subject.pod).is_none() {

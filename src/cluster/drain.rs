@@ -174,7 +174,7 @@ impl<'a> Serving<'a> {
 /// `serving` defaults to true and `terminating` to false. Ignores `ready`, which is always true with
 /// `publishNotReadyAddresses`.
 fn sends_to(slice: &EndpointSlice, uid: &str) -> Option<bool> {
-    let pod_endpoints = slice.endpoints.iter().filter(|endpoint| {
+    let pod_endpoints = slice.endpoints.iter().flatten().filter(|endpoint| {
         endpoint
             .target_ref
             .as_ref()

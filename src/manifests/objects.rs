@@ -358,7 +358,7 @@ fn empty_slice(service: &str, object: &Service) -> EndpointSlice {
         },
         address_type: "IPv4".to_owned(),
         ports: Some(ports.collect()),
-        endpoints: Vec::new(),
+        endpoints: Some(Vec::new()),
     }
 }
 
@@ -375,20 +375,20 @@ fn workload(
             let set: StatefulSet = deserialize::read(value, strict_errors)?;
             first_ordinal = Replicas::of(&set).first_ordinal().unwrap_or_default();
             let StatefulSet { metadata, spec, .. } = set;
-            service_name = spec.as_ref().and_then(|spec| spec.service_name.clone());
-            (metadata, spec.map(|spec| spec.template))
+            service_name = spec.service_name;
+            (metadata, Some(spec.template))
         }
         "Deployment" => {
             let Deployment { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
-            (metadata, spec.map(|spec| spec.template))
+            (metadata, Some(spec.template))
         }
         "DaemonSet" => {
             let DaemonSet { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
-            (metadata, spec.map(|spec| spec.template))
+            (metadata, Some(spec.template))
         }
         "ReplicaSet" => {
             let ReplicaSet { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
-            (metadata, spec.and_then(|spec| spec.template))
+            (metadata, spec.template)
         }
         "ReplicationController" => {
             let ReplicationController { metadata, spec, .. } =
@@ -397,7 +397,7 @@ fn workload(
         }
         "CronJob" => {
             let CronJob { metadata, spec, .. } = deserialize::read(value, strict_errors)?;
-            let job = spec.and_then(|spec| spec.job_template.spec);
+            let job = spec.job_template.spec;
             (metadata, job.map(|job| job.template))
         }
         _ => {

@@ -85,7 +85,7 @@ impl Objects {
             && let Some(mut slice) = self.slices_of(service).pop()
             && let Some((pod, set)) = self.local_pod.as_ref().zip(self.stateful_set())
         {
-            slice.endpoints = replica_endpoints(pod, set, service);
+            slice.endpoints = Some(replica_endpoints(pod, set, service));
             self.slices.push(slice);
         }
     }

@@ -65,7 +65,7 @@ impl Slice {
         let endpoints = if slice.address_type == "FQDN" {
             &[]
         } else {
-            slice.endpoints.as_slice()
+            slice.endpoints.as_deref().unwrap_or_default()
         };
         Slice {
             members: endpoints

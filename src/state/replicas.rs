@@ -26,9 +26,8 @@ pub enum Replicas {
 impl Replicas {
     /// Reads the values from the API object.
     pub fn of(set: &StatefulSet) -> Replicas {
-        let spec = set.spec.as_ref();
-        let count = spec.and_then(|spec| spec.replicas).unwrap_or(1);
-        let first = spec.and_then(|spec| spec.ordinals.as_ref()?.start);
+        let count = set.spec.replicas.unwrap_or(1);
+        let first = set.spec.ordinals.as_ref().and_then(|it| it.start);
         Replicas::Known {
             count: u32::try_from(count).unwrap_or_default(),
             first: u32::try_from(first.unwrap_or_default()).unwrap_or_default(),

@@ -42,7 +42,8 @@ pub fn token_of(namespace: &Namespace<'_>, account: &str, kind: &str, name: &str
     .expect("a request");
     let api = namespace.api::<ServiceAccount>();
     let response = block_on(api.create_token_request(account, &PostParams::default(), &request));
-    response.expect("a token").status.expect("a status").token
+    let status = response.expect("a response").status;
+    status.and_then(|it| it.token).expect("a token")
 }
 
 /// Returns a builder that runs kubesup like a container of `pod`, with only the service account mount and the

@@ -147,7 +147,7 @@ impl From<Fields> for WorkloadObject {
 
 impl From<Deployment> for WorkloadObject {
     fn from(deployment: Deployment) -> WorkloadObject {
-        let spec = deployment.spec.unwrap_or_default();
+        let spec = deployment.spec;
         let status = deployment.status.unwrap_or_default();
         let mut conditions = status.conditions.iter().flatten();
         let is_exceeded = status.observed_generation >= deployment.metadata.generation
@@ -180,7 +180,7 @@ impl From<Deployment> for WorkloadObject {
 
 impl From<DaemonSet> for WorkloadObject {
     fn from(set: DaemonSet) -> WorkloadObject {
-        let spec = set.spec.unwrap_or_default();
+        let spec = set.spec;
         let status = set.status.unwrap_or_default();
         let strategy = spec.update_strategy.unwrap_or_default();
         let object = WorkloadObject::from(Fields {
@@ -212,7 +212,7 @@ impl From<DaemonSet> for WorkloadObject {
 
 impl From<StatefulSet> for WorkloadObject {
     fn from(set: StatefulSet) -> WorkloadObject {
-        let spec = set.spec.unwrap_or_default();
+        let spec = set.spec;
         let status = set.status.unwrap_or_default();
         let strategy = spec.update_strategy.unwrap_or_default();
         let partition = strategy.rolling_update.and_then(|update| update.partition);

@@ -87,6 +87,7 @@ pub fn watch_slice(arguments: &[&str]) {
         let ips: Vec<_> = slice
             .endpoints
             .iter()
+            .flatten()
             .map(|endpoint| &endpoint.addresses[0])
             .collect();
         json!({"ips": ips, "ports": slice.ports})

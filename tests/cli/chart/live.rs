@@ -16,7 +16,7 @@ use crate::support::package::TestDir;
 pub(super) fn create_pod(namespace: &Namespace<'_>) {
     apply(namespace, CHART);
     let deployment = block_on(namespace.api::<Deployment>().get("web")).expect("a Deployment");
-    let mut pod = json!(deployment.spec.expect("a spec").template);
+    let mut pod = json!(deployment.spec.template);
     pod["metadata"]["name"] = json!("web-0");
     pod["metadata"]["labels"]["pod-template-hash"] = json!("abc");
     pod["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-abc", "uid": "1", "controller": true}]);

@@ -5,6 +5,22 @@ use crate::support::kubesup::{command, command_with_stdin};
 use crate::support::package::TestDir;
 
 #[test]
+fn fields_of_newest_kubernetes_are_known() {
+    // These fields are from Kubernetes 1.34 and later.
+    let pod = "hostnameOverride: demo\n      volumes: [{name: a, emptyDir: {mode: 0700}}]\n      containers:";
+    let container = "restartPolicy: Never
+          restartPolicyRules: [{action: Restart, exitCodes: {operator: In, values: [42]}}]
+          env: [{name: A, valueFrom: {fileKeyRef: {volumeName: a, path: env, key: A}}}]";
+    let manifests = with_field(&valid_with("containers:", pod), container);
+    assert_eq!(findings(&manifests), [""; 0]);
+    let typo = findings(&manifests.replace("hostnameOverride", "hostnameOveride"));
+    assert!(
+        typo.len() == 1 && typo[0].starts_with("unknown-field"),
+        "{typo:?}"
+    );
+}
+
+#[test]
 fn checks_only_workloads_that_use_kubesup() {
     let other = "---
 apiVersion: apps/v1

@@ -251,7 +251,7 @@ pub fn slice(setup: Setup, endpoints: impl Iterator<Item = (usize, bool, bool)>)
     let slice = EndpointSlice {
         metadata: metadata("web-x", 1),
         address_type: "IPv4".into(),
-        endpoints: endpoints.collect(),
+        endpoints: Some(endpoints.collect()),
         ports: None,
     };
     WatchKey::EndpointSlices {
