@@ -90,7 +90,7 @@ impl Command {
         env.start_log(log::WriteMode::Direct)?;
         match self {
             Command::Adopt(arguments) => block_on(adopt::adopt(*arguments)),
-            Command::Init(arguments) => block_on(init::init(*arguments)),
+            Command::Init(arguments) => block_on(init::init(*arguments, env)),
             Command::Recipes(arguments) => recipes::recipes(&arguments).map(|()| 0),
             Command::Copy(arguments) => copy::copy(&arguments).map(|()| 0),
             Command::Config(arguments) => config::config(&arguments, &env).map(|()| 0),

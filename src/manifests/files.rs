@@ -216,13 +216,16 @@ fn name(path: &Path) -> String {
 
 fn read_error(path: &Path, source: io::Error) -> LoadError {
     let is_url = path.to_str().is_some_and(|path| path.contains("://"));
+    let is_missing = source.kind() == io::ErrorKind::NotFound;
     LoadError::Read {
         path: name(path),
         source,
         suggestion: if is_url {
             "URLs are not supported, so pipe the output of curl to -f -"
-        } else if kustomize::is_kustomization(path) {
+        } else if kustomize::is_kustomization(path) && is_missing {
             "without kubectl, run kustomize build DIR | kubesup … -f -"
+        } else if kustomize::is_kustomization(path) {
+            "fix the kustomization"
         } else {
             "check the path"
         },

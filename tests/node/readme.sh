@@ -44,7 +44,7 @@ test_example() {
 prepare_node
 serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
 # The longest tests go first. They mostly wait near their end, and the others use that time.
-[ $# -gt 0 ] || set -- adopt leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily secret kinds udp \
+[ $# -gt 0 ] || set -- adopt leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily directory secret kinds udp \
   hang tutorial project_guides project leader_release password file_environments chart_token unknown_annotation \
   renewal key_on_disk project_token key crash example experiment
 # shellcheck disable=SC2034 # The condition of `await` uses it.

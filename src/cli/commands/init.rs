@@ -59,7 +59,7 @@ const PACKAGE: [(&str, &str); 5] = [
 ];
 
 /// Writes the project and prints the next steps. After an error, no file has changed.
-pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
+pub async fn init(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
     let usage = |line| StartError::Usage(vec![line]);
     let recipe = arguments.program.recipe_for(&arguments.image);
     let known = recipe.as_ref().ok().and_then(Option::as_ref);
@@ -76,7 +76,7 @@ pub async fn init(arguments: Arguments) -> Result<i32, StartError> {
         }
     };
 
-    let environment = ProcessEnv::read().environment;
+    let environment = process_env.environment;
     let ((), image) = tokio::try_join!(
         existing::ensure_unused(&arguments, &name, kind, &environment),
         async { Ok(read_image(&arguments, kind).await) },

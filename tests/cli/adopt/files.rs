@@ -277,7 +277,7 @@ fn mount_that_cannot_be_live_is_refused() {
         (mount("subPathExpr"), "a subPathExpr"),
         (
             with_sub_path("/etc/nginx/conf.d/default.conf").config_map("conf", unused),
-            "unused.conf",
+            "no mount has the key unused.conf",
         ),
         (
             Workload::new().push("volumes", json!({"name": "kubesup", "emptyDir": {}})),

@@ -188,7 +188,7 @@ fn copy_follows_upgrade_of_image() {
 #[ignore = "needs kubectl: run make test"]
 fn patch_that_overrides_component_is_refused() {
     let dir = fixture("nginx");
-    let patch = "patches:\n- target: {kind: Deployment}\n  patch: '[{op: add, path: /spec/template/spec/containers/0/command, value: [nginx]}]'\n";
+    let patch = "patches:\n- target: {kind: Deployment}\n  patch: '- {op: add, path: /spec/template/spec/containers/0/command, value: [nginx]}'\n";
     dir.write(
         "deploy/kustomization.yaml",
         &(read(&dir, "deploy/kustomization.yaml") + patch),

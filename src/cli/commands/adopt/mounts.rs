@@ -363,7 +363,26 @@ impl<'a> Selection<'a> {
         unknown
             .map(|it| Refusal::UnknownFile(NoMount(it.clone())))
             .chain(mounts)
+            .chain(self.live.iter().filter_map(|it| self.unused_key(it)))
             .collect()
+    }
+
+    /// Returns a key that a mount's volume provides, but that no `subPath` selects.
+    fn unused_key(&self, mount: &Mount<'a>) -> Option<Refusal> {
+        let siblings = self
+            .live
+            .iter()
+            .filter(|it| it.config_map == mount.config_map);
+        let used: BTreeSet<_> = siblings.flat_map(|it| &it.files).map(|it| it.key).collect();
+        let items = mount.source()?.items.as_deref().unwrap_or_default();
+        let provided = files(&VolumeMount::default(), items, mount.object);
+        let unused = provided
+            .iter()
+            .find(|it| !used.is_empty() && !used.contains(it.key))?;
+        Some(Refusal::UnusedKey {
+            name: mount.config_map.to_owned(),
+            key: unused.key.to_owned(),
+        })
     }
 }
 

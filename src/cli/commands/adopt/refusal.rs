@@ -49,6 +49,11 @@ pub(super) enum Refusal {
     )]
     SharedConfigMap { name: String, user: String },
     #[error(
+        "no mount has the key {key} of ConfigMap {name}, so an edit of it would succeed without reaching the program; \
+         remove the key, or list only the mounted keys in the items of the volume"
+    )]
+    UnusedKey { name: String, key: String },
+    #[error(
         "the volume {0} is projected, and kubesup cannot make a part of it live; mount the ConfigMap with its own \
          configMap volume"
     )]

@@ -15,5 +15,5 @@ replacements:
       - select: {kind: ConfigMap, name: kubesup.{{service}}.default.rollout}
         options: {delimiter: ., index: 1}
       - select: {kind: Role, name: "kubesup:{{account}}:{{service}}.default"}
-        fieldPaths: ['rules.*.resourceNames.[=^kubesup\.{{service}}\.]']
+        fieldPaths: ['rules.*.resourceNames.[=^kubesup\..+\.default]']
         options: {delimiter: ., index: 1}
