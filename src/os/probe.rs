@@ -205,7 +205,9 @@ async fn send(
     let mut request = http::Request::builder()
         .uri(&url.path)
         .header(header::HOST, SocketAddr::new(address, url.port).to_string())
-        .header(header::USER_AGENT, "kubesup")
+        // A configuration can recognize the kubelet's probes by this prefix, to skip a redirect or the log.
+        .header(header::USER_AGENT, "kube-probe/kubesup")
+        .header(header::ACCEPT, "*/*")
         .header(header::CONNECTION, "close");
     if method != Method::GET {
         // Some servers require an explicit length of 0.

@@ -102,6 +102,22 @@ SERVICE
   pass "$suite: an edit, a typo and a new Pod. $(count_requests)"
 }
 
+test_plain() {
+  enter_repository plain nginx
+  create_certificate first
+  kubectl kustomize deploy | sed -E 's/(web-conf)-[a-z0-9]+/\1/' >web.yaml
+  expect 0 "kubectl apply -f web.yaml && kubectl rollout status $workload"
+  await "the Service responds" 30 'serves "$(service_address)" Hello'
+  send_requests
+  run_commands "$adoption#adopt-plain-manifests" 1
+  await_old_pods
+  sed -i s/Hello/Bonjour/ web-kubesup.yaml
+  run_lines "$(commands_of "$adoption#adopt-plain-manifests" 1 | sed 1d)"
+  assert_response Bonjour
+  assert_only_successes
+  pass "$suite: the printed manifests take an edit. $(count_requests)"
+}
+
 # Two overlays rename one base, and run in one namespace.
 test_overlays() {
   local name before
@@ -196,7 +212,7 @@ mkdir "$NODE_WORK/bin"
 ln -st "$NODE_WORK/bin" "$KUBECTL" "$NODE_KUBESUP"
 export PATH=$NODE_WORK/bin:$PATH KUBECACHEDIR=$NODE_WORK/cache
 serve_images "$NODE_STOCK"/*.tar
-[ $# -gt 0 ] || set -- haproxy mosquitto coredns overlays liveness speed
+[ $# -gt 0 ] || set -- haproxy mosquitto coredns plain overlays liveness speed
 tests=()
 for name; do
   "test_$name" &

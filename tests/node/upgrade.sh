@@ -27,7 +27,7 @@ test_project() {
   enter_project project
   root=$previous with_previous run_commands "$create#steps" 1 2
   store_certificate
-  block "$certificate" yaml 1 | add_annotations
+  root=$previous block "$certificate" yaml 1 | add_annotations
   block "$certificate" nginx 1 >>web/files/default.conf
   with_previous apply_change
   # The rollout state then has more than one revision.
@@ -52,7 +52,7 @@ test_project() {
   pass "project: the Pods run the new version. $(count_requests)"
 
   mkdir again
-  (cd again && create_file_project && cp web/deployment.yaml ../web)
+  (cd again && create_file_project && cp -r web/{deployment.yaml,kustomization.yaml,names} ../web)
   block "$certificate" yaml 1 | add_annotations
   run_commands $section 1
   await "three Pods have the certificate" 90 'every_pod serves_tls Hello'

@@ -256,6 +256,7 @@ fn mount_that_cannot_be_live_is_refused() {
     let mount = |field: &str| {
         Workload::new().container(json!({"volumeMounts": [{"name": "conf", "mountPath": "/etc/nginx/nginx.conf", field: "other"}]}))
     };
+    let hook = json!({"exec": {"command": ["sh", "-c", "cp /etc/nginx/conf.d/* /tmp"]}});
     let immutable = json!({"immutable": true, "data": {"a.conf": ""}});
     let unused = json!({"default.conf": "", "unused.conf": ""});
     for (workload, text) in [
@@ -272,6 +273,10 @@ fn mount_that_cannot_be_live_is_refused() {
         (
             Workload::new().object("v1", "ConfigMap", "conf", immutable),
             "immutable: true",
+        ),
+        (
+            Workload::new().container(json!({"lifecycle": {"postStart": hook}})),
+            "lifecycle.postStart names /etc/nginx/conf.d",
         ),
         (mount("subPath"), "a subPath that is not a key"),
         (mount("subPathExpr"), "a subPathExpr"),

@@ -781,11 +781,11 @@ def restart_with_own_probes(trial: Trial) -> None:
     trial.expect_serving("good")
 
 
-def install_slow_program(trial: Trial, liveness_threshold: int) -> None:
+def install_slow_program(trial: Trial, liveness: dict) -> None:
     container = {
         "command": ["sh", "-c", 'sleep 15 && exec nginx "$@"', "sh"],
         "startupProbe": LIVE | {"failureThreshold": 30},
-        "livenessProbe": LIVE | {"failureThreshold": liveness_threshold},
+        "livenessProbe": LIVE | {"failureThreshold": 2} | liveness,
         "lifecycle": {"preStop": {"sleep": {"seconds": 1}}},
     }
     trial.install(replicas=2, container=container, settings=RESTART | {"rollout-timeout": None})
@@ -794,15 +794,16 @@ def install_slow_program(trial: Trial, liveness_threshold: int) -> None:
 
 @scenario(KUBESUP_ONLY)
 def slow_restart_with_own_probes(trial: Trial) -> None:
-    """The startup probe does not cover a planned restart, so the liveness probe must, as the guide says."""
-    install_slow_program(trial, liveness_threshold=6)
+    """The startup probe does not cover a planned restart, so `kubesup probe` makes the request, as the guide says."""
+    command = ["/kubesup/kubesup", "probe", "--timeout", "4s", "http://pod-ip:8080/live"]
+    install_slow_program(trial, {"httpGet": None, "exec": {"command": command}, "timeoutSeconds": 8})
     expect_good_edit(trial)
 
 
 @scenario(KUBESUP_ONLY)
 def restart_outlasts_liveness_probe(trial: Trial) -> None:
     """The kubelet stops the canary before its program has started. The good edit fails, but no request does."""
-    install_slow_program(trial, liveness_threshold=2)
+    install_slow_program(trial, {})
     expect_bad_edit(trial, "good", mentions="the container exited")
 
 

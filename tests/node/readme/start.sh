@@ -6,7 +6,7 @@ tutorial=docs/tutorial.md
 test_project() {
   local before typo=README.md#make-a-typo
   enter_project project
-  assert_block_count README.md 10
+  assert_block_count README.md 11
   run_commands README.md#deploy-your-file 1
   assert_response Hello
   send_requests

@@ -137,6 +137,17 @@ impl<'a> Mount<'a> {
             let cause = "a subPath that is not a key of the ConfigMap";
             refusals.push(Refusal::SubPath { path, cause });
         }
+        let hook = container
+            .lifecycle
+            .as_ref()
+            .and_then(|it| it.post_start.as_ref()?.exec.as_ref()?.command.as_ref());
+        if hook
+            .into_iter()
+            .flatten()
+            .any(|word| word.contains(&*self.path.to_string_lossy()))
+        {
+            refusals.push(Refusal::PostStart(self.path.clone()));
+        }
         let paths = self.files.iter().map(|file| &file.path);
         let mut paths = paths.chain([&self.path]);
         refusals.extend(

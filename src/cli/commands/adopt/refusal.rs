@@ -71,6 +71,11 @@ pub(super) enum Refusal {
          its path in the container's args"
     )]
     Unlinkable { path: PathBuf, cause: String },
+    #[error(
+        "lifecycle.postStart names {0}, but runs before kubesup has written the live files; move that step into the \
+         container's command"
+    )]
+    PostStart(PathBuf),
     #[error("the Pod already has {0}, which kubesup needs; rename yours")]
     Taken(String),
     #[error(
