@@ -80,8 +80,12 @@ test_coredns() {
   enter_repository coredns coredns
   # The workload has no Service, but its clients need an address that outlives the Pod.
   k apply -f - >/dev/null <<SERVICE
-{apiVersion: v1, kind: Service, metadata: {name: dns}, spec: {selector: {app.kubernetes.io/instance: dns},
-  ports: [{name: udp, port: 53, protocol: UDP}, {name: tcp, port: 53}]}}
+apiVersion: v1
+kind: Service
+metadata: {name: dns}
+spec:
+  selector: {app.kubernetes.io/instance: dns}
+  ports: [{name: udp, port: 53, protocol: UDP}, {name: tcp, port: 53}]
 SERVICE
   deploy_plain
   send_requests dns.py app.example --repeat

@@ -1,6 +1,8 @@
-//! Changes the annotations with which other tools would replace the Pods after an edit, or keep their node.
+//! Changes the annotations for other tools, which would otherwise replace the Pods after an edit, or keep their node.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use kubesup_settings::names::DEFAULT_CONTAINER;
 
 use super::inventory::entries;
 use super::plan::Plan;
@@ -21,6 +23,13 @@ pub(super) fn of_pod(plan: &Plan<'_>) -> BTreeMap<String, Option<String>> {
         .into_iter()
         .map(|it| (it.clone(), None))
         .collect();
+    // With an init container, kubectl would print a notice for each command.
+    if plan.owner.spec.containers.len() == 1 {
+        changes.insert(
+            DEFAULT_CONTAINER.to_owned(),
+            Some(plan.container.name.clone()),
+        );
+    }
     let own = plan
         .owner
         .annotations
