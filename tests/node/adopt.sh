@@ -88,12 +88,15 @@ spec:
   ports: [{name: udp, port: 53, protocol: UDP}, {name: tcp, port: 53}]
 SERVICE
   deploy_plain
+  await "the Service responds" 30 '! python3 "$here/readme/dns.py" "$(service_address)" app.example | grep failed'
   send_requests dns.py app.example --repeat
   adopt
   resolves() { [ "$(python3 "$here/readme/dns.py" "$(pod_address)" app.example | xargs)" = "ok $1 ok $1" ]; }
   pass "$suite: the adoption replaces the node's only Pod. $(count_requests)"
 
   before=$(project_containers && project_pids)
+  await "the Service responds again" 30 '! tail -n 20 requests | grep failed'
+  local first=$(($(wc -l <requests) + 1))
   sed -i s/192.0.2.1/192.0.2.2/ deploy/dns.yaml
   apply_edit 0
   resolves 192.0.2.2 || fail "the Pod lacks the edit"
@@ -101,6 +104,8 @@ SERVICE
   apply_edit 1 "Unknown directive 'erors'"
   resolves 192.0.2.2 || fail "the typo has stopped the server"
   [ "$(project_containers && project_pids)" = "$before" ] || fail "an edit replaced the Pod or restarted the server"
+  # A reload closes the open TCP connections.
+  ! tail -n "+$first" requests | grep SOCK_DGRAM || fail "an edit has failed a query over UDP"
   replace_a_pod
   await "the new Pod has the edit" 60 'resolves 192.0.2.2'
   pass "$suite: an edit, a typo and a new Pod. $(count_requests)"

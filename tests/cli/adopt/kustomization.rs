@@ -95,7 +95,7 @@ fn changes_only_list_of_components_and_only_once() {
         &succeeds(&dir, "kubesup adopt -k deploy").stdout,
         &["it already uses kubesup", "Changed nothing."],
     );
-    assert!(snapshot(dir.path()) == after);
+    assert_eq!(snapshot(dir.path()), after);
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn overlay_is_adopted_without_its_base() {
         &["rollout status deployment/prod-web-v2 --namespace shop --wait"],
     );
     assert_consistent(&build(&dir, "prod"), "prod-", "-v2");
-    assert!(snapshot(&dir.path().join("deploy")) == base);
+    assert_eq!(snapshot(&dir.path().join("deploy")), base);
 }
 
 #[test]

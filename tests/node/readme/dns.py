@@ -29,9 +29,11 @@ def ask(kind: socket.SocketKind) -> str:
         client.settimeout(5)
         client.connect((address, 53))
         client.sendall(length + query)
-        # The response repeats the query, and a record has 12 bytes before its data.
-        data = client.recv(4096)[len(length) + len(query) + 12 :]
-    return socket.inet_ntoa(data)
+        response = client.recv(4096)[len(length) :]
+    # The header counts the records in each section. Only some servers compress the name in the record.
+    if response[6:12] != struct.pack("!3H", 1, 0, 0):
+        raise OSError("the response does not have exactly one record")
+    return socket.inet_ntoa(response[-4:])
 
 
 while True:

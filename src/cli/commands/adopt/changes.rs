@@ -91,7 +91,7 @@ impl<'a> Changes<'a> {
             format!("cannot adopt {}: {}", owner.title(), cause.to_string())
         };
         for owner in owners {
-            let planned = match candidate::find(arguments, planner.inventory, images, owner)
+            let result = match candidate::find(arguments, planner.inventory, images, owner)
                 .map(<[_; 1]>::try_from)
             {
                 Ok(Ok([only])) => planner.plan(owner, only),
@@ -107,7 +107,7 @@ impl<'a> Changes<'a> {
                     continue;
                 }
             };
-            match planned {
+            match result {
                 Ok(plan) => plans.push(plan),
                 Err(refusals) => problems.extend(refusals.iter().map(|it| problem(owner, it))),
             }

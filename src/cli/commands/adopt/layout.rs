@@ -105,7 +105,7 @@ impl<'a> Layout<'a> {
             layout.add_modes(mount, place);
             match (mount.shape(), &mount.files[..]) {
                 (Shape::File, [file]) => {
-                    refusals.extend(layout.add_file(mount, file, place, command).err())
+                    refusals.extend(layout.add_file(mount, file, place, command).err());
                 }
                 (Shape::Directory, _) => {
                     let target = layout.add_directory(&mount.manifest.mount_path, place, false);

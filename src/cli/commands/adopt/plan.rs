@@ -90,13 +90,13 @@ impl<'a> Planner<'a> {
             .unwrap_or(User::Unknown);
         match image {
             Err(error) if !has_command => {
-                refusals.push(Refusal::UnknownEntrypoint(error.to_string()))
+                refusals.push(Refusal::UnknownEntrypoint(error.to_string()));
             }
             Err(error) if declared.is_none() => {
-                refusals.push(Refusal::UnknownUser(error.to_string()))
+                refusals.push(Refusal::UnknownUser(error.to_string()));
             }
             _ if command.words().first().is_none_or(|it| it.starts_with('-')) => {
-                refusals.push(Refusal::NoCommand)
+                refusals.push(Refusal::NoCommand);
             }
             _ => {}
         }

@@ -140,13 +140,13 @@ fn apply(document: &mut Value, target: Index, change: Change) {
     match (target, change) {
         (target, Change::Replace(value)) => *target = value,
         (Value::Array(items), Change::Insert(at, _, value)) => {
-            items.insert(at.index(items.len() + 1), value)
+            items.insert(at.index(items.len() + 1), value);
         }
         (Value::Object(map), Change::Insert(_, key, value)) => {
-            drop(map.insert(key.to_owned(), value))
+            drop(map.insert(key.to_owned(), value));
         }
         (Value::Array(items), Change::Remove(at)) if !items.is_empty() => {
-            drop(items.remove(at.index(items.len())))
+            drop(items.remove(at.index(items.len())));
         }
         (Value::Object(map), Change::Remove(at)) if !map.is_empty() => {
             let key = map.keys().nth(at.index(map.len())).cloned().expect("a key");
