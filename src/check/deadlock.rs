@@ -62,7 +62,14 @@ fn probes(target: &Target<'_>) -> Vec<Finding> {
             let path = path.split('?').next()?;
             let port = pod::probes::port(probe, container)?;
             let own_port = target.settings.listen_http?.port();
-            if port == own_port {
+            let is_for_probes = |it: &&str| Path::new(path).starts_with(it);
+            if port == own_port && !PROBE_PATHS.iter().chain(&BLOCKING_PATHS).any(is_for_probes) {
+                let text = format!(
+                    "{field} requests {path} at kubesup's port {port}, which does not test the program"
+                );
+                let fix = "use the path /readyz or /livez, and put the program's request in kubesup.dev/health-check";
+                Finding::new(Rule::ProbePort, text).with_suggestion(&[fix])
+            } else if port == own_port {
                 deadlock(path)?
             } else if PROBE_PATHS.contains(&path) && !has_own_paths {
                 let text =

@@ -106,7 +106,7 @@ rules! {
     LinkWithoutVolume "link-without-volume" Warning "A link has no volume, although the root file system is read-only, or a linked directory has none in a container that does not run as root";
     SecretOnDisk "secret-on-disk" Error "kubesup must write the content of a Secret, but its root directory is not an emptyDir with `medium: Memory`";
     HostNetworkSysctl "host-network-sysctl" Error "A Pod with `hostNetwork` sets a network sysctl, which Kubernetes rejects";
-    ProbePort "probe-port" Warning "A probe requests /readyz or /livez outside kubesup's port, and health-check uses neither path";
+    ProbePort "probe-port" Warning "A probe requests /readyz or /livez outside kubesup's port, and health-check uses neither path, or it requests a path of the program at kubesup's port";
     ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";
 }

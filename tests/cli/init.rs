@@ -569,6 +569,22 @@ fn invalid_input_names_fix_and_writes_nothing() {
 
 #[test]
 #[ignore = "needs kubectl: run make test"]
+fn nested_overlays_both_rename_project() {
+    let dir = project_with_overlay();
+    dir.write(
+        "eu/kustomization.yaml",
+        "resources: [../prod]\nnamePrefix: eu-\ntransformers: [../web/names]",
+    );
+    succeeds(&dir, "kubesup check --strict -k eu");
+    let role = find(&build(&dir, "eu"), "Role").to_string();
+    assert!(
+        role.contains("kubesup.eu-prod-web.default.rollout") && !role.contains("kubesup.prod-web"),
+        "{role}"
+    );
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
 fn project_without_port_has_headless_service() {
     let dir = TestDir::new();
     let output = succeeds(&dir, "kubesup init worker --image app -- app");

@@ -81,7 +81,7 @@ pub async fn adopt(arguments: Arguments) -> Result<i32, StartError> {
         )?)?;
     } else {
         let text = plain::text(&input.files, &input.documents, &changes)?;
-        input.check_result(&Files::of_text(&text))?;
+        input::check_result(&Files::of_text(&text), Some(&input.files))?;
         print(&text)?;
         // The manifests are complete, even if stderr is closed.
         let _ = std::io::stderr()

@@ -121,6 +121,8 @@ fn shared_account_passes_on_its_bindings_and_pull_secrets() {
 fn root_workers_must_not_read_token_through_group() {
     let workload = Workload::new().pod(json!({"securityContext": {"fsGroup": 101}}));
     workload.assert_refused("", &["fsGroup lets group 101 read the token", "runAsUser"]);
+    let restricted = Workload::new().pod(json!({"securityContext": {"runAsNonRoot": true}}));
+    restricted.assert_refused("--user 0", &["conflicts with securityContext.runAsNonRoot"]);
     let adopted = workload.adopt("--user 101:101");
     assert_eq!(
         adopted.container()["securityContext"],

@@ -40,6 +40,10 @@ fn directory_stays_read_only_at_its_path() {
 #[ignore = "needs kubectl: run make test"]
 fn directory_with_nested_mount_is_writable() {
     let adopted = Workload::new()
+        .set(
+            "/spec/template/spec/containers/0/volumeMounts/0",
+            json!({"readOnly": true}),
+        )
         .push(
             "volumes",
             json!({"name": "tls", "secret": {"secretName": "tls"}}),
@@ -50,7 +54,10 @@ fn directory_with_nested_mount_is_writable() {
         )
         .adopt("");
     assert_eq!(adopted.setting("link"), "files/conf/=/etc/nginx/conf.d");
-    assert_eq!(adopted.mount("/etc/nginx/conf.d")["readOnly"], false);
+    assert_eq!(
+        adopted.mount("/etc/nginx/conf.d"),
+        &json!({"name": "kubesup-live-0", "mountPath": "/etc/nginx/conf.d"})
+    );
     assert_eq!(adopted.setting("watch"), "/etc/nginx/conf.d/tls");
 }
 

@@ -33,6 +33,10 @@ fn assert_consistent(objects: &[Value], prefix: &str, suffix: &str) {
         binding["subjects"][0]["name"],
         pod["spec"]["serviceAccountName"]
     );
+    assert_eq!(
+        pod["spec"]["serviceAccount"],
+        pod["spec"]["serviceAccountName"]
+    );
     let rules = role["rules"].as_array().expect("rules");
     for granted in [&name, &config_map, &state] {
         assert!(
@@ -48,17 +52,24 @@ fn assert_consistent(objects: &[Value], prefix: &str, suffix: &str) {
 
 #[test]
 #[ignore = "needs an API server: run make test"]
-fn api_server_accepts_result_over_original() {
+fn api_server_accepts_result_and_revert_restores_original() {
     for name in ["nginx", "haproxy", "mosquitto", "coredns"] {
         let (dir, namespace) = (fixture(name), Namespace::new(ApiServer::shared()));
-        let apply = format!(
-            "kubectl --kubeconfig {} --namespace {} apply",
-            namespace.server.kubeconfig(User::Admin).display(),
-            namespace.name
-        );
+        let kubeconfig = namespace.server.kubeconfig(User::Admin);
+        let [apply, get] = ["apply", "get"].map(|verb| {
+            format!(
+                "kubectl --kubeconfig {} --namespace {} {verb}",
+                kubeconfig.display(),
+                namespace.name
+            )
+        });
         succeeds(&dir, &format!(
-            "kubectl kustomize deploy | sed -E 's/-[a-z0-9]{{10}}$//' >plain.yaml; {apply} -k deploy; kubesup adopt -f plain.yaml | {apply} --dry-run=server -f -
-             kubesup adopt -k deploy; kubesup check --strict -k deploy; {apply} -k deploy; {apply} -f plain.yaml"
+            "live() {{ {get} -f plain.yaml -o 'jsonpath={{.items[*].spec.template}}'; }}
+             cp -r deploy original; kubectl kustomize deploy | sed -E 's/-[a-z0-9]{{10}}$//' >plain.yaml
+             {apply} -f plain.yaml; {apply} -k deploy; live >before; test -s before
+             kubesup adopt -f plain.yaml | {apply} --dry-run=server -f -
+             kubesup adopt -k deploy; kubesup check --strict -k deploy; {apply} -k deploy
+             {apply} -k original; live | diff before -"
         ));
     }
 }
@@ -197,10 +208,71 @@ fn patch_that_overrides_component_is_refused() {
         &dir,
         "kubesup adopt -k deploy",
         &[
-            "spec.template.spec.containers[nginx].command",
-            "move it into the manifest",
+            "containers/0/command",
+            "move that change into the workload's manifest",
         ],
     );
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn overlay_that_undoes_adoption_is_refused() {
+    let dir = fixture("nginx");
+    succeeds(&dir, "kubesup adopt -k deploy");
+    for (field, value, text) in [
+        (
+            "readinessProbe/httpGet/path",
+            "/",
+            "requests / at kubesup's port 9631",
+        ),
+        ("command", "[nginx]", "command"),
+    ] {
+        let operation = format!(
+            "- {{op: add, path: /spec/template/spec/containers/0/{field}, value: {value}}}"
+        );
+        for prefix in ["", "namePrefix: prod-\n"] {
+            let overlay = format!(
+                "{prefix}resources: [../deploy]\npatches: [{{target: {{kind: Deployment}}, patch: '{operation}'}}]"
+            );
+            dir.write("prod/kustomization.yaml", &overlay);
+            assert_refused(&dir, "kubesup adopt -k prod", &[text]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn later_change_to_replaced_field_fails_build() {
+    let dir = fixture("nginx");
+    succeeds(&dir, "kubesup adopt -k deploy");
+    let (path, original) = (
+        "deploy/deployment.yaml",
+        read(&dir, "deploy/deployment.yaml"),
+    );
+    for (old, new, field) in [
+        ("path: /,", "path: /ok,", Some("readinessProbe")),
+        (
+            "image: nginx",
+            "image: nginx\n          args: [nginx-debug]",
+            Some("args"),
+        ),
+        (
+            "      containers:",
+            "      serviceAccountName: cloud\n      containers:",
+            Some("serviceAccountName"),
+        ),
+        (
+            "livenessProbe:",
+            "livenessProbe:\n            periodSeconds: 20",
+            None,
+        ),
+        ("image: nginx", "image: nginx:1.30", None),
+    ] {
+        dir.write(path, &original.replace(old, new));
+        let run = bash(&dir, "kubectl kustomize deploy");
+        assert_eq!(run.status != 0, field.is_some(), "{new}: {}", run.stderr);
+        assert_contains(&run.stderr, field.as_slice());
+    }
 }
 
 #[test]

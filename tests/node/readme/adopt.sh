@@ -32,12 +32,15 @@ revert_adoption() {
   run_lines "$(commands_of "$adoption#remove-kubesup" 1 | sed "s|deployment/web|$workload|")"
   await_old_pods
   [ -z "$(project_pods '{.spec.initContainers[*].name}' | xargs)" ] || fail "a Pod still has kubesup"
+  run_commands "$adoption#remove-kubesup" 2
+  replace_a_pod
+  await_old_pods
 }
 
 test_adopt() {
   local before
   enter_repository adopt nginx
-  assert_block_count $adoption 8
+  assert_block_count $adoption 9
   create_certificate first
   deploy_plain
   await "the Service responds" 30 'serves "$(service_address)" Hello'

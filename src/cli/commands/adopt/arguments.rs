@@ -9,17 +9,17 @@ use crate::commands::setup::flags::Flags;
 use crate::commands::workload_argument;
 
 const HELP: &str = "\
-The ConfigMaps that the program reloads become live at the same paths: kubesup tries each edit on one
-Pod first, rolls it back if it fails, and replaces no Pod. The workload keeps its command, its
+The ConfigMaps that the program reloads become live at the same paths: kubesup tries each edit on
+one Pod first, rolls it back if it fails, and replaces no Pod. The workload keeps its command, its
 selectors, its Services and its other containers. The command contacts no cluster.
 
-With -k, it writes a component into DIR/kubesup, and lists it in the kustomization. With -f, it prints
-the changed manifests. If it cannot keep the workload's behavior, it changes nothing, and names the
-field and the fix.
+With -k, it writes a component into DIR/kubesup, and lists it in the kustomization. With -f, it
+prints the changed manifests. If it cannot keep the workload's behavior, it changes nothing, and
+names the field and the fix.
 
-By default, it adopts each Deployment, StatefulSet and DaemonSet whose image has a recipe (see kubesup
-recipes), and that mounts its configuration from a ConfigMap. Without a recipe, pass --file,
---reconfigure, --reconfigure-confirm and --restart-if-changed.
+By default, it adopts each Deployment, StatefulSet and DaemonSet whose image has a recipe (see
+kubesup recipes), and that mounts its configuration from a ConfigMap. Without a recipe, pass --file
+and --reconfigure. A reload also needs --reconfigure-confirm and --restart-if-changed.
 
 kubesup reads the image's entrypoint, user and stop signal with docker, podman, skopeo or crane.
 
@@ -27,8 +27,8 @@ Examples:
   # Adopt the workloads of a kustomization
   kubesup adopt -k deploy
 
-  # Adopt one workload of plain manifests
-  kubesup adopt -f web.yaml deployment/web >web-kubesup.yaml
+  # Print plain manifests with one adopted workload
+  kubesup adopt -f web.yaml deployment/web
 
   # Adopt your own build of nginx
   kubesup adopt -k deploy --recipe nginx";
@@ -40,6 +40,9 @@ Examples:
 #[command(mut_arg("health_check", |arg| arg.help(
     "Check that fails if the program does not work: http[s]://pod-ip:PORT/PATH, tcp://pod-ip:PORT or exec:COMMAND \
      [default: the request of the readiness probe]"
+)))]
+#[command(mut_arg("reconfigure", |arg| arg.help(
+    "Method for reloading the program: signal:HUP, http[s]://:PORT/PATH, exec:COMMAND, restart or none [default: the recipe's]"
 )))]
 #[command(mut_arg("user", |arg| arg.help("User that runs the container [default: unchanged]")))]
 pub struct Arguments {

@@ -105,9 +105,10 @@ pub(super) fn find<'a>(
     if is_adopted(owner) {
         return Err(Skip::Adopted);
     }
-    let (mut candidates, mut unknown) = (Vec::new(), Vec::new());
+    let (mut candidates, mut unknown, mut has_mounts) = (Vec::new(), Vec::new(), false);
     for container in containers(arguments, owner) {
         let mounts = Mount::all(inventory, owner, container);
+        has_mounts |= !mounts.is_empty();
         let Some(facts) = images.0.get(image_of(container)) else {
             unknown.extend(mounts.first().map(|_| image_of(container)));
             continue;
@@ -139,6 +140,10 @@ pub(super) fn find<'a>(
         }
         (_, Some(path)) => Err(Skip::NoMount(NoMount(path.clone()))),
         _ if !unknown.is_empty() => Err(Skip::NoRecipe(unknown.join(" or "))),
+        (name, _) if !has_mounts => Err(Skip::NoConfigMap(
+            name.as_ref()
+                .map_or("it".to_owned(), |it| format!("its container {it}")),
+        )),
         _ => Err(Skip::NothingLive),
     }
 }

@@ -6,16 +6,20 @@ use std::fs;
 use kubesup_manifests::yaml::flow;
 use serde_json::{Value, json};
 
-use super::changes::Changes;
-use super::input::Input;
+use super::changes::{Change, Changes};
+use super::input::{Input, check_result};
 use super::inventory::{kind, name, own_namespace};
 use super::kustomization::{COMPONENT, Kustomization, NAMES};
 use super::merge;
+use super::probes::Liveness;
 use super::view::View;
 use crate::StartError;
 use crate::commands::setup::directory;
 use crate::commands::setup::templates::render;
 use crate::commands::yaml_text::scalar;
+
+/// kustomize applies the patches of a kustomization after those of its components.
+const PATCH_FIX: &str = "move that change into the workload's manifest";
 
 /// The entries that the kustomization has gained.
 pub(super) struct Written {
@@ -41,6 +45,7 @@ pub(super) fn write(
         transformers.extend(component.iter().map(|it| format!("{it}/{NAMES}")));
     }
     if component.is_none() && transformers.is_empty() {
+        check_result(&input.files, None)?;
         return Ok(Written {
             component,
             transformers,
@@ -115,6 +120,7 @@ fn files(
         merge::apply(&mut source, &json!({"fieldPath": image}));
         workloads.push(json!({
             "file": file,
+        "guards": guards(change),
             "target": flow(&target),
             "source": flow(&source),
             "has_copies": plan.layout.directories.iter().any(|it| it.is_copy),
@@ -177,6 +183,38 @@ fn files(
         .collect())
 }
 
+/// Returns the JSON patch operations that fail if the user changes a field that the component replaces. Otherwise, such
+/// a change would silently have no effect.
+fn guards(change: &Change<'_>) -> Vec<String> {
+    let (object, result) = (change.plan.owner.object, &change.result);
+    let mut containers = change.plan.owner.spec.containers.iter();
+    let index = containers
+        .position(|it| it.name == change.plan.container.name)
+        .unwrap_or_default();
+    let container = format!("/spec/template/spec/containers/{index}");
+    let mut fields = vec![
+        "command",
+        "args",
+        "readinessProbe",
+        "livenessProbe/failureThreshold",
+    ];
+    if matches!(change.plan.liveness, Some(Liveness::Wrapped { .. })) {
+        fields.extend([
+            "livenessProbe/httpGet",
+            "livenessProbe/tcpSocket",
+            "livenessProbe/exec",
+            "livenessProbe/timeoutSeconds",
+        ]);
+    }
+    let paths = fields.iter().map(|field| format!("{container}/{field}"));
+    let paths = paths.chain(["/spec/template/spec/serviceAccountName".to_owned()]);
+    let replaced = paths.filter(|path| object.pointer(path) != result.pointer(path));
+    let tests = std::iter::once(format!("{container}/name")).chain(replaced);
+    tests
+        .map(|path| flow(&json!({"op": "test", "path": path, "value": object.pointer(&path)})))
+        .collect()
+}
+
 /// Builds the kustomization again, and compares each of its previous objects with the plan.
 fn verify(
     kustomization: &Kustomization,
@@ -186,7 +224,8 @@ fn verify(
 ) -> Result<(), StartError> {
     let after = Input::read(vec![kustomization.path.clone()], false).map_err(|error| {
         StartError::Problems(vec![format!(
-            "cannot adopt the workloads of {}, because it no longer builds with kubesup's component: {error}",
+            "cannot adopt the workloads of {}, because it no longer builds with kubesup's component: {error}; if one of \
+             its patches changes a probe, the command or the service account, {PATCH_FIX}",
             kustomization.directory.display()
         )])
     })?;
@@ -202,14 +241,14 @@ fn verify(
     let originals = view
         .objects
         .iter()
-        .filter(|it| !name(it).starts_with("kubesup.") && !name(it).starts_with("kubesup:"));
+        .filter(|it| !name(it).contains("kubesup.") && !name(it).contains("kubesup:"));
     let differences = originals.filter_map(|object| {
         let expected = patched.get(&id(object)).copied().unwrap_or(object);
         let field = merge::difference(expected, built.get(&id(object)).copied().unwrap_or(&Value::Null))?;
         Some(format!(
             "cannot adopt the workloads of {}: with kubesup's component, kustomize builds an unexpected {field} for \
-             {} {}; if a patch in {} sets that field, move it into the manifest, or adopt the base instead",
-            kustomization.directory.display(),
+             {} {}; if a patch in {} sets that field, {PATCH_FIX}",
+kustomization.directory.display(),
             kind(object),
             name(object),
             kustomization.path.display()
@@ -217,7 +256,9 @@ fn verify(
     });
     let problems: Vec<_> = differences.collect();
     if problems.is_empty() {
-        before.check_result(&after.files)
+        // Without a new workload, this is an overlay, whose patches may have undone a part of an earlier adoption.
+        let original = Some(&before.files).filter(|_| !changes.workloads.is_empty());
+        check_result(&after.files, original)
     } else {
         Err(StartError::Problems(problems))
     }

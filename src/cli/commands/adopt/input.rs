@@ -50,26 +50,27 @@ impl Input {
     pub(super) fn objects(&self) -> Vec<Value> {
         self.documents.iter().map(|it| it.value.clone()).collect()
     }
+}
 
-    /// Fails if `kubesup check --strict` has a finding for the result that it does not have for this input.
-    pub(super) fn check_result(&self, result: &Files) -> Result<(), StartError> {
-        let mut findings = findings(result)?;
-        if !findings.is_empty() {
-            let previous: HashSet<_> = self::findings(&self.files)?.into_iter().collect();
-            findings.retain(|it| !previous.contains(it) && it.rule != Rule::UnknownField);
-        }
-        let lines = findings.iter().flat_map(|finding| {
-            let object = finding.object.as_deref().unwrap_or("the manifests");
-            let key = finding.key.as_ref().map_or_default(|it| format!("{it}: "));
-            let fixes = finding.suggestion.iter().map(|it| format!("  {it}"));
-            std::iter::once(format!("cannot adopt {object}: {key}{}", finding.message)).chain(fixes)
-        });
-        let lines: Vec<_> = lines.collect();
-        if lines.is_empty() {
-            Ok(())
-        } else {
-            Err(StartError::Problems(lines))
-        }
+/// Fails if `kubesup check --strict` has a finding for the result, unless the `original` has it too.
+pub(super) fn check_result(result: &Files, original: Option<&Files>) -> Result<(), StartError> {
+    let mut findings = findings(result)?;
+    findings.retain(|it| it.rule != Rule::UnknownField);
+    if let Some(original) = original.filter(|_| !findings.is_empty()) {
+        let previous: HashSet<_> = self::findings(original)?.into_iter().collect();
+        findings.retain(|it| !previous.contains(it));
+    }
+    let lines = findings.iter().flat_map(|finding| {
+        let object = finding.object.as_deref().unwrap_or("the manifests");
+        let key = finding.key.as_ref().map_or_default(|it| format!("{it}: "));
+        let fixes = finding.suggestion.iter().map(|it| format!("  {it}"));
+        std::iter::once(format!("cannot adopt {object}: {key}{}", finding.message)).chain(fixes)
+    });
+    let lines: Vec<_> = lines.collect();
+    if lines.is_empty() {
+        Ok(())
+    } else {
+        Err(StartError::Problems(lines))
     }
 }
 

@@ -43,6 +43,8 @@ pub(super) struct Directory {
     pub(super) is_copy: bool,
     /// Whether the mount that it replaces has a `subPath`.
     pub(super) has_sub_path: bool,
+    /// Whether that mount has `readOnly`.
+    pub(super) was_read_only: bool,
 }
 
 /// The container and its Pod.
@@ -167,6 +169,7 @@ impl<'a> Layout<'a> {
         // The runtime cannot create a mount point in a read-only volume.
         let has_nested = kept.any(|it| it != normal && it.starts_with(&normal));
         let is_read_only = !has_nested && (!is_copy || place.has_read_only_root());
+        let replaced = mounts.clone().find(|it| it.mount_path == path);
         let index = self.directories.len();
         let writable = is_read_only.then(|| format!("{LIVE_VOLUMES}/{index}"));
         self.directories.push(Directory {
@@ -174,9 +177,8 @@ impl<'a> Layout<'a> {
             path: path.to_owned(),
             writable: writable.clone(),
             is_copy,
-            has_sub_path: mounts
-                .clone()
-                .any(|it| it.mount_path == path && it.sub_path.is_some()),
+            has_sub_path: replaced.is_some_and(|it| it.sub_path.is_some()),
+            was_read_only: replaced.is_some_and(|it| it.read_only.is_some()),
         });
         writable.map_or(normal, PathBuf::from)
     }

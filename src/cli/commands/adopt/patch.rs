@@ -117,9 +117,9 @@ fn settings(plan: &Plan<'_>, naming: &Naming) -> Value {
 fn pod(plan: &Plan<'_>, flags: &Flags) -> Value {
     let mut changes = Map::new();
     if let Some(previous) = &plan.account.previous {
-        changes.insert("serviceAccountName".to_owned(), json!(plan.account.name));
-        if plan.owner.spec.service_account.is_some() {
-            changes.insert("serviceAccount".to_owned(), Value::Null);
+        // The API server copies each of these fields to the other, so a revert removes the account only if it removes both.
+        for field in ["serviceAccountName", "serviceAccount"] {
+            changes.insert(field.to_owned(), json!(plan.account.name));
         }
         if previous.disables_token {
             changes.insert("automountServiceAccountToken".to_owned(), false.into());
@@ -167,6 +167,7 @@ fn pod(plan: &Plan<'_>, flags: &Flags) -> Value {
             "writable": it.writable,
             "is_copy": it.is_copy,
             "has_sub_path": it.has_sub_path,
+        "was_read_only": it.was_read_only,
         })
     });
     let earlier = plan

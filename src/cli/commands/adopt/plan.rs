@@ -14,7 +14,7 @@ use super::layout::{Layout, Place};
 use super::mounts::{Selection, mount_path, volume_of};
 use super::network::{self, Service};
 use super::probes::{self, Liveness, Origin};
-use super::program::{CommandLine, declared_user};
+use super::program::{CommandLine, declared_user, forbids_root};
 use super::recipe::{self, Applied};
 use super::refusal::Refusal;
 use crate::commands::setup::user::User;
@@ -81,6 +81,9 @@ impl<'a> Planner<'a> {
         let mut refusals = selection.refusals(inventory, owner, container, &self.arguments.files);
         refusals.extend(taken(owner, container));
         refusals.extend(network::blocking_policy(owner));
+        if flags.user.is_some_and(|it| it.uid == 0) && forbids_root(&owner.spec, container) {
+            refusals.push(Refusal::RootForbidden);
+        }
 
         let has_command =
             !flags.command.is_empty() || container.command.iter().flatten().next().is_some();

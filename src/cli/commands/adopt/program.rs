@@ -149,12 +149,18 @@ pub(super) fn declared_user(flags: &Flags, spec: &PodSpec, container: &Container
     let uid = uid
         .or_else(|| own?.run_as_user)
         .or_else(|| pod?.run_as_user);
-    let is_non_root = own
-        .and_then(|it| it.run_as_non_root)
-        .or_else(|| pod?.run_as_non_root);
-    match (uid, is_non_root) {
+    match (uid, forbids_root(spec, container)) {
         (Some(0), _) => Some(User::Root),
-        (Some(_), _) | (None, Some(true)) => Some(User::Numeric),
+        (Some(_), _) | (None, true) => Some(User::Numeric),
         (None, _) => None,
     }
+}
+
+/// Returns whether `runAsNonRoot` applies to the container.
+pub(super) fn forbids_root(spec: &PodSpec, container: &Container) -> bool {
+    let own = container
+        .security_context
+        .as_ref()
+        .and_then(|it| it.run_as_non_root);
+    own.or_else(|| spec.security_context.as_ref()?.run_as_non_root) == Some(true)
 }

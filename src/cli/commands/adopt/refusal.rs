@@ -76,6 +76,10 @@ pub(super) enum Refusal {
          container's command"
     )]
     PostStart(PathBuf),
+    #[error(
+        "--user 0 conflicts with securityContext.runAsNonRoot; omit the flag, or pass another UID"
+    )]
+    RootForbidden,
     #[error("the Pod already has {0}, which kubesup needs; rename yours")]
     Taken(String),
     #[error(
@@ -112,13 +116,15 @@ pub(super) enum Refusal {
 /// The reason why a workload has nothing to adopt.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Skip {
-    #[error("it already uses kubesup")]
+    #[error("it already uses kubesup; to change a setting, edit its kubesup.dev annotations")]
     Adopted,
     #[error("it has no container {0}")]
     NoContainer(String),
+    #[error("{0} mounts no ConfigMap")]
+    NoConfigMap(String),
     #[error(
-        "no recipe has the image {0}; pass --recipe NAME if it contains a program from kubesup recipes, or --recipe \
-         FILE with your own recipe"
+        "no recipe has the image {0}; pass --recipe NAME if it contains a program from kubesup recipes, --recipe FILE \
+         with your own recipe, or --file PATH with the mountPath of its configuration"
     )]
     NoRecipe(String),
     #[error(

@@ -158,7 +158,7 @@ impl Reload {
     pub fn missing_reload_flags(&self) -> Vec<&'static str> {
         let mut missing = Vec::new();
         if self.reconfigure.is_none() {
-            missing.push("--reconfigure with the program's reload, such as signal:HUP, exec:COMMAND or http://:PORT/PATH");
+            missing.push("--reconfigure with the program's reload, such as signal:HUP, exec:COMMAND or http://:PORT/PATH, or restart");
         }
         match self.method() {
             _ if self.confirmation.is_some() => {}

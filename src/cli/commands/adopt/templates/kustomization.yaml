@@ -23,6 +23,13 @@ configMapGenerator:
 {{/if}}
 patches:
 {{#each workloads}}
+  # {{file}} replaces these fields, so a change to them in the original manifest would have no effect.
+  # If one of these tests fails, make your change in that patch too, and then update the value here.
+  - target: {{target}}
+    patch: |
+{{#each guards}}
+      - {{this}}
+{{/each}}
   - path: {{file}}
     target: {{target}}
 {{/each}}

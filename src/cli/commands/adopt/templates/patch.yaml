@@ -1,4 +1,4 @@
-# Runs the container {{container}} under kubesup. Keep making your other changes in the original manifest.
+# Runs the container {{container}} under kubesup. To change a field that is not here, edit the original manifest.
 apiVersion: apps/v1
 kind: {{kind}}
 metadata:
@@ -111,7 +111,7 @@ spec:
             - {mountPath: {{this}}, $patch: delete}
 {{/each}}
 {{#each directories}}
-            - {name: {{volume}}, mountPath: {{path}}, readOnly: {{#if writable}}true{{else}}false{{/if}}{{#if has_sub_path}}, subPath: null{{/if~}} }
+            - {name: {{volume}}, mountPath: {{path}}{{#if writable}}, readOnly: true{{else if was_read_only}}, readOnly: null{{/if}}{{#if has_sub_path}}, subPath: null{{/if~}} }
 {{#if writable}}
             - {name: {{volume}}, mountPath: {{writable~}} }
 {{/if}}

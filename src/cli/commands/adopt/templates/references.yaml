@@ -1,5 +1,10 @@
 # The fields that kustomize updates if an overlay renames an object.
 nameReference:
+  - kind: ServiceAccount
+    fieldSpecs:
+{{#each kinds}}
+      - {kind: {{this}}, path: spec/template/spec/serviceAccount}
+{{/each}}
   - kind: Service
     fieldSpecs:
 {{#each kinds}}
