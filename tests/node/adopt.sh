@@ -23,7 +23,7 @@ test_haproxy() {
   local before
   instance=proxy workload=deployment/proxy
   enter_repository haproxy haproxy restricted
-  deploy_plain
+  deploy_original
   await "the Service responds" 30 'serves "$(service_address)" Hello'
   send_requests
   adopt
@@ -50,7 +50,7 @@ test_mosquitto() {
   enter_repository mosquitto mosquitto
   k apply -k deploy >/dev/null
   provide_volumes
-  deploy_plain
+  deploy_original
   k exec broker-0 -- sh -c 'echo kept >/mosquitto/data/note'
   # Runs a command under traffic. The output ends with the longest outage, in milliseconds.
   with_clients() { expect "$1" "python3 $here/recipes/outage.py $(service_address) sh -c '$2'" "${@:3}"; }
@@ -87,7 +87,7 @@ spec:
   selector: {app.kubernetes.io/instance: dns}
   ports: [{name: udp, port: 53, protocol: UDP}, {name: tcp, port: 53}]
 SERVICE
-  deploy_plain
+  deploy_original
   await "the Service responds" 30 '! python3 "$here/readme/dns.py" "$(service_address)" app.example | grep failed'
   send_requests dns.py app.example --repeat
   adopt
@@ -113,7 +113,7 @@ SERVICE
 
 test_plain() {
   enter_repository plain nginx
-  create_certificate first
+  issue_certificate first
   kubectl kustomize deploy | sed -E 's/(web-conf)-[a-z0-9]+/\1/' >web.yaml
   expect 0 "kubectl apply -f web.yaml && kubectl rollout status $workload"
   await "the Service responds" 30 'serves "$(service_address)" Hello'
@@ -131,7 +131,7 @@ test_plain() {
 test_overlays() {
   local name before
   enter_repository overlays nginx
-  create_certificate first
+  issue_certificate first
   for name in prod staging; do
     mkdir $name
     sed "s/Hello/$name/" deploy/conf.d/default.conf >$name/default.conf
@@ -169,9 +169,9 @@ OVERLAY
 test_liveness() {
   local before
   enter_repository liveness nginx
-  create_certificate first
+  issue_certificate first
   sed -i 's/^\( *\)livenessProbe:/&\n\1  periodSeconds: 1/; s/^\( *\)containers:/\1terminationGracePeriodSeconds: 20\n&/' deploy/deployment.yaml
-  deploy_plain
+  deploy_original
   await "the Service responds" 30 'serves "$(service_address)" Hello'
   send_requests
   adopt
@@ -204,7 +204,7 @@ time_edit() { # KUSTOMIZATION WORKLOAD FILE
 test_speed() {
   local adopted=0 project=0
   enter_repository speed nginx
-  create_certificate first
+  issue_certificate first
   mkdir conf.d && cp deploy/conf.d/default.conf conf.d
   expect 0 "kubesup init app --image nginx --file conf.d=/etc/nginx/conf.d && kubectl apply -k app"
   adopt

@@ -13,12 +13,12 @@ enter_repository() { # NAMESPACE WORKLOAD [POD_SECURITY_STANDARD]
   cp -r "$root/tests/adoption/$2" deploy
   commit "Add the workload"
 }
-create_certificate() { # COMMON_NAME
+issue_certificate() { # COMMON_NAME
   expect 0 "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$1 -keyout tls.key -out tls.crt"
   expect 0 "kubectl create secret tls web-tls --cert=tls.crt --key=tls.key --dry-run=client -o yaml | kubectl apply -f -"
 }
 has_certificate() { openssl s_client -connect "$1:443" </dev/null 2>/dev/null | grep -E "^subject=CN ?= ?$2\$" >/dev/null; }
-deploy_plain() { expect 0 "kubectl apply -k deploy && kubectl rollout status $workload"; }
+deploy_original() { expect 0 "kubectl apply -k deploy && kubectl rollout status $workload"; }
 apply_edit() { expect "$1" "kubectl apply -k deploy && kubesup rollout status $workload --wait --show-output" "${@:2}"; } # STATUS [PATTERN]
 await_old_pods() { await "the previous Pods have gone" 120 '[ -z "$(project_pods "{.metadata.deletionTimestamp}" | xargs)" ]'; }
 replace_a_pod() {
@@ -41,8 +41,8 @@ test_adopt() {
   local before
   enter_repository adopt nginx
   assert_block_count $adoption 9
-  create_certificate first
-  deploy_plain
+  issue_certificate first
+  deploy_original
   await "the Service responds" 30 'serves "$(service_address)" Hello'
   send_requests
   [ "$(commands_of README.md#adopt-a-workload 1 | head -n 1)" = "$(commands_of "$adoption#steps" 1)" ] || fail "the README has another command"
@@ -57,7 +57,7 @@ test_adopt() {
 
   before=$(project_containers && project_pids)
   # The kubelet needs up to 90 seconds for the Secret, which the edits use.
-  create_certificate second
+  issue_certificate second
   sed -i s/Hello/Bonjour/ deploy/conf.d/default.conf
   rm deploy/conf.d/headers.conf
   echo 'server { listen 8082; return 200 "Added\n"; }' >deploy/conf.d/added.conf
