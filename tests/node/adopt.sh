@@ -133,9 +133,9 @@ test_overlays() {
   enter_repository overlays nginx
   issue_certificate first
   for name in prod staging; do
-    mkdir $name
-    sed "s/Hello/$name/" deploy/conf.d/default.conf >$name/default.conf
-    cat >$name/kustomization.yaml <<OVERLAY
+    mkdir "$name"
+    sed "s/Hello/$name/" deploy/conf.d/default.conf >"$name/default.conf"
+    cat >"$name/kustomization.yaml" <<OVERLAY
 resources: [../deploy]
 namePrefix: $name-
 labels: [{pairs: {app.kubernetes.io/instance: $name-web}, includeSelectors: true}]

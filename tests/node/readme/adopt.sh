@@ -60,9 +60,10 @@ test_adopt() {
   issue_certificate second
   sed -i s/Hello/Bonjour/ deploy/conf.d/default.conf
   rm deploy/conf.d/headers.conf
-  echo 'server { listen 8082; return 200 "Added\n"; }' >deploy/conf.d/added.conf
+  echo 'server { listen 8082; return 200 Added; }' >deploy/conf.d/added.conf
   sed -i s/headers.conf/added.conf/ deploy/kustomization.yaml
   run_commands "$adoption#steps" 4
+  # shellcheck disable=SC2329 # every_pod calls it.
   has_edit() { serves "$1" Bonjour && serves "$1:8082" Added && ! serves "$1" 'X-Frame-Options: DENY'; }
   every_pod has_edit '' || fail "a Pod lacks the changed file or the added one, or still has the removed one"
   await "every Pod has the renewed certificate" 180 'every_pod has_certificate second'

@@ -257,7 +257,7 @@ kustomization.directory.display(),
     let problems: Vec<_> = differences.collect();
     if problems.is_empty() {
         // Without a new workload, this is an overlay, whose patches may have undone a part of an earlier adoption.
-        let original = Some(&before.files).filter(|_| !changes.workloads.is_empty());
+        let original = (!changes.workloads.is_empty()).then_some(&before.files);
         check_result(&after.files, original)
     } else {
         Err(StartError::Problems(problems))
