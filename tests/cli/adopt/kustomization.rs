@@ -286,3 +286,20 @@ fn linked_kustomization_is_refused() {
     assert_refused(&dir, "kubesup adopt -k deploy", &["symbolic link"]);
     assert_eq!(bash(&dir, "kubesup adopt -k tools").status, 64);
 }
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn component_finds_workload_in_any_namespace() {
+    for overlay in ["", "namespace: other\n"] {
+        let dir = fixture("nginx");
+        dir.write(
+            "prod/kustomization.yaml",
+            &format!("resources: [../deploy]\n{overlay}"),
+        );
+        succeeds(
+            &dir,
+            "echo 'namespace: shop' >>deploy/kustomization.yaml; kubesup adopt -k prod",
+        );
+        assert_consistent(&build(&dir, "prod"), "", "");
+    }
+}

@@ -146,6 +146,8 @@ fn files(
         .map(|it| kind(it.plan.owner.object))
         .collect();
     let context = json!({
+        // A target matches in any namespace, but kustomize then copies all objects for each patch.
+        "needs_targets": kustomization.naming().namespace.is_some(),
         "has_objects": !changes.objects.is_empty(),
         "has_copies": workloads.iter().any(|it| it.get("has_copies") == Some(&Value::Bool(true))),
         "workloads": workloads,

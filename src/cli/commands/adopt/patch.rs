@@ -6,7 +6,7 @@ use kubesup_manifests::yaml::{self, flow};
 use serde_json::{Map, Value, json};
 
 use super::annotations;
-use super::inventory::{list, text};
+use super::inventory::{list, own_namespace, text};
 use super::network::{self, SUPERVISOR_PORT};
 use super::plan::Plan;
 use super::probes;
@@ -97,6 +97,7 @@ fn settings(plan: &Plan<'_>, naming: &Naming) -> Value {
     json!({
         "kind": plan.owner.kind(),
         "workload": scalar(plan.owner.name()),
+        "namespace": own_namespace(plan.owner.object).map(scalar),
         "name": plan.name,
         "yaml_name": scalar(&plan.name),
         "service": scalar(&plan.service.name),

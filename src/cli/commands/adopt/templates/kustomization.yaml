@@ -31,7 +31,9 @@ patches:
       - {{this}}
 {{/each}}
   - path: {{file}}
+{{#if @root.needs_targets}}
     target: {{target}}
+{{/if}}
 {{/each}}
 {{#if has_copies}}
 # An init container must copy from the image that the program runs in.

@@ -3,6 +3,9 @@ apiVersion: apps/v1
 kind: {{kind}}
 metadata:
   name: {{workload}}
+{{#if namespace}}
+  namespace: {{namespace}}
+{{/if}}
 {{#if workload_annotations}}
   annotations:
     # Reloader must not replace the Pods for the objects that kubesup reloads.
