@@ -86,7 +86,7 @@ impl Workdir {
             .current_dir(self.dir.path())
             .env("PATH", format!("{}:{path}", self.path("bin").display()))
             .env("CURL_HOME", self.path("home"))
-            .env("KUBECONFIG", "/dev/null")
+            .env("KUBECONFIG", self.path("home/.kube/config"))
             .env_remove("XDG_RUNTIME_DIR")
             .stdin(Stdio::null());
         command
