@@ -334,3 +334,17 @@ fn script_of_recipe_gets_volume_and_temporary_directory() {
         "kubesup-tmp"
     );
 }
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn included_directory_becomes_live() {
+    let mut workload = Workload::new()
+        .config_map("conf", json!({"mosquitto.conf": "listener 1883\ninclude_dir /etc/bridges"}))
+        .container(json!({"image": "eclipse-mosquitto", "volumeMounts": [{"name": "conf", "mountPath": "/mosquitto/config"}]}))
+        .mount("bridges", "/etc/bridges", json!({"a.conf": ""}));
+    workload.image = json!({"Cmd": ["mosquitto", "-c", "/mosquitto/config/mosquitto.conf"]});
+    assert_eq!(
+        workload.adopt("").setting("files"),
+        "volume/bridges=bridges, volume/conf=conf"
+    );
+}

@@ -303,3 +303,27 @@ fn component_finds_workload_in_any_namespace() {
         assert_consistent(&build(&dir, "prod"), "", "");
     }
 }
+
+#[test]
+#[ignore = "needs kubectl: run make test"]
+fn prefix_reaches_reports_of_large_group() {
+    let dir = fixture("coredns");
+    succeeds(
+        &dir,
+        "echo 'namePrefix: prod-' >>deploy/kustomization.yaml; kubesup adopt -k deploy",
+    );
+    let objects = build(&dir, "deploy");
+    let role = objects
+        .iter()
+        .find(|it| it["kind"] == "Role")
+        .expect("a Role")
+        .to_string();
+    assert_contains(
+        &role,
+        &[
+            "kubesup.prod-dns-kubesup.default.rollout.00",
+            "kubesup.prod-dns-kubesup.default.rollout.31",
+        ],
+    );
+    assert!(!role.contains("kubesup.dns-kubesup"), "{role}");
+}

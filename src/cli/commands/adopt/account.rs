@@ -1,6 +1,7 @@
 //! Chooses the service account that gets kubesup's Role, and decides who can read its token.
 
 use k8s_openapi::api::core::v1::Container;
+use kubesup_cluster::identity::SERVICE_ACCOUNT;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -8,8 +9,6 @@ use super::inventory::{self, Inventory, Owner, entries, list, text};
 use super::mounts::{Selection, mount_path};
 use super::refusal::Refusal;
 use crate::commands::setup::user::User;
-
-const TOKEN_DIRECTORY: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The way in which the container gets its token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -60,7 +59,7 @@ impl<'a> Account<'a> {
         let automount = object.and_then(|it| it.get("automountServiceAccountToken")?.as_bool());
         let own_automount = owner.spec.automount_service_account_token;
         let mut mounts = container.volume_mounts.iter().flatten();
-        let mounts_token = mounts.any(|it| mount_path(it) == *TOKEN_DIRECTORY);
+        let mounts_token = mounts.any(|it| mount_path(it) == *SERVICE_ACCOUNT);
         let had_token = own_automount.or(automount).unwrap_or(true);
         let (is_shared, bindings) = (inventory.shares_account(owner), inventory.bindings(owner));
         let calls_api = had_token && selection.files().any(|file| calls_api(file.text));
@@ -85,9 +84,10 @@ impl<'a> Account<'a> {
                 .iter()
                 .map(|it| copy(it, owner, new_name))
                 .collect(),
-            pull_secrets: object
-                .filter(|_| !has_pull_secrets)
-                .map_or_default(|it| list(it, "/imagePullSecrets")),
+            pull_secrets: match object {
+                Some(account) if !has_pull_secrets => list(account, "/imagePullSecrets"),
+                _ => &[],
+            },
             disables_token: !had_token && own_automount.is_none(),
             annotations: object
                 .map_or_default(|it| entries(it, "/metadata/annotations"))

@@ -9,7 +9,7 @@ use kubesup_recipes::Recipe;
 use super::arguments::Arguments;
 use super::inventory::{Inventory, Owner};
 use super::mounts::{Mount, Selection};
-use super::program::{CommandLine, Invocation, declared_user};
+use super::program::{CommandLine, Invocation, declared_user, has_command};
 use super::refusal::{NoMount, Skip};
 use crate::commands::setup::image::{self, Image, Pull, ReadError};
 
@@ -46,10 +46,10 @@ impl Images {
                 if Mount::all(inventory, owner, container).is_empty() {
                     continue;
                 }
-                let has_command = !flags.command.is_empty()
-                    || container.command.iter().flatten().next().is_some();
                 let pull = wanted.entry(image_of(container)).or_insert(Pull::Never);
-                if !has_command || declared_user(flags, &owner.spec, container).is_none() {
+                if !has_command(flags, container)
+                    || declared_user(flags, &owner.spec, container).is_none()
+                {
                     *pull = Pull::IfNeeded;
                 }
             }

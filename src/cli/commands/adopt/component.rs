@@ -39,7 +39,11 @@ pub(super) fn write(
         _ => format!("{COMPONENT}-{number}"),
     });
     let mut free = names.filter(|it| kustomization.directory.join(it).symlink_metadata().is_err());
-    let component = free.next().filter(|_| !changes.workloads.is_empty());
+    let component = if changes.workloads.is_empty() {
+        None
+    } else {
+        free.next()
+    };
     let mut transformers = kustomization.missing_transformers();
     if kustomization.naming().renames() {
         transformers.extend(component.iter().map(|it| format!("{it}/{NAMES}")));

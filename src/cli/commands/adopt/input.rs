@@ -56,7 +56,9 @@ impl Input {
 pub(super) fn check_result(result: &Files, original: Option<&Files>) -> Result<(), StartError> {
     let mut findings = findings(result)?;
     findings.retain(|it| it.rule != Rule::UnknownField);
-    if let Some(original) = original.filter(|_| !findings.is_empty()) {
+    if let Some(original) = original
+        && !findings.is_empty()
+    {
         let previous: HashSet<_> = self::findings(original)?.into_iter().collect();
         findings.retain(|it| !previous.contains(it));
     }

@@ -210,8 +210,10 @@ impl<'a> Owner<'a> {
 
     /// Returns the kind, if `adopt` supports it.
     pub(super) fn kind(&self) -> Option<Kind> {
-        let is_supported = text(self.object, "/apiVersion") == Some("apps/v1");
-        kind(self.object).parse().ok().filter(|_| is_supported)
+        if text(self.object, "/apiVersion") != Some("apps/v1") {
+            return None;
+        }
+        kind(self.object).parse().ok()
     }
 
     /// Returns the kind and the name for messages, such as `Deployment shop/web`.

@@ -425,14 +425,20 @@ impl References {
                 .text
                 .lines()
                 .filter(|line| !line.trim_start().starts_with('#'));
-            let words = lines.flat_map(|line| line.split(is_separator));
-            for word in
-                words.filter(|word| word.contains(['/', '.']) && word.contains(char::is_alphabetic))
+            let words =
+                lines.flat_map(|line| line.split(is_separator).map(move |word| (line, word)));
+            for (line, word) in words
+                .filter(|(_, word)| word.contains(['/', '.']) && word.contains(char::is_alphabetic))
             {
                 let path: PathBuf = directory.join(word).components().collect();
                 if word.contains('*') {
                     self.globs.insert(path.to_string_lossy().into_owned());
                 } else {
+                    // A directive such as `include_dir` reads each file of a directory.
+                    if line.trim_start().to_lowercase().starts_with("include") {
+                        self.globs
+                            .insert(path.join("*").to_string_lossy().into_owned());
+                    }
                     self.paths.insert(path);
                 }
             }

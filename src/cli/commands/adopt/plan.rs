@@ -14,7 +14,7 @@ use super::layout::{Layout, Place};
 use super::mounts::{Selection, mount_path, volume_of};
 use super::network::{self, Service};
 use super::probes::{self, Liveness, Origin};
-use super::program::{CommandLine, declared_user, forbids_root};
+use super::program::{CommandLine, declared_user, forbids_root, has_command};
 use super::recipe::{self, Applied};
 use super::refusal::Refusal;
 use crate::commands::setup::user::User;
@@ -85,8 +85,7 @@ impl<'a> Planner<'a> {
             refusals.push(Refusal::RootForbidden);
         }
 
-        let has_command =
-            !flags.command.is_empty() || container.command.iter().flatten().next().is_some();
+        let has_command = has_command(flags, container);
         let declared = declared_user(flags, &owner.spec, container);
         let user = declared
             .or(config.map(|it| User::parse(it.user())))
@@ -179,10 +178,10 @@ impl<'a> Planner<'a> {
             liveness: Liveness::new(&owner.spec, container),
             account,
             service,
-            unreadable_image: image
-                .err()
-                .filter(|_| flags.stop_signal.is_none())
-                .map(ToString::to_string),
+            unreadable_image: match (image, &flags.stop_signal) {
+                (Err(error), None) => Some(error.to_string()),
+                _ => None,
+            },
         })
     }
 

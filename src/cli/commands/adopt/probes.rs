@@ -9,7 +9,7 @@ use kubesup_state::pod::probes;
 use serde_json::{Value, json};
 
 use super::program::expanded;
-use super::refusal::Refusal;
+use super::refusal::{ProbeError, Refusal};
 use crate::commands::suggest::line as shell_line;
 
 const BINARY: &str = "/kubesup/kubesup";
@@ -72,11 +72,10 @@ pub(super) fn health_check(
 }
 
 /// Returns the request of a probe in the syntax of the health check, or the reason why that cannot express it.
-fn request(probe: &Probe, container: &Container) -> Result<String, String> {
+fn request(probe: &Probe, container: &Container) -> Result<String, ProbeError> {
     let address = |host: &Option<String>| {
-        let port =
-            probes::port(probe, container).ok_or("its port is not one of the container's")?;
-        Ok::<_, String>(match host.as_deref().unwrap_or_default() {
+        let port = probes::port(probe, container).ok_or(ProbeError::UnknownPort)?;
+        Ok::<_, ProbeError>(match host.as_deref().unwrap_or_default() {
             "" => format!("pod-ip:{port}"),
             host if host.contains(':') => format!("[{host}]:{port}"),
             host => format!("{host}:{port}"),
@@ -84,7 +83,7 @@ fn request(probe: &Probe, container: &Container) -> Result<String, String> {
     };
     let check = if let Some(get) = &probe.http_get {
         if get.http_headers.iter().flatten().next().is_some() {
-            return Err("it has httpHeaders".to_owned());
+            return Err(ProbeError::Headers);
         }
         let scheme = get.scheme.as_deref().unwrap_or("http").to_lowercase();
         let path = get.path.as_deref().unwrap_or_default();
@@ -103,9 +102,9 @@ fn request(probe: &Probe, container: &Container) -> Result<String, String> {
             .map(|it| expanded(it, container));
         format!("exec:{}", shell_line(&words.collect::<Vec<_>>()))
     } else {
-        return Err("it is not httpGet, tcpSocket or exec".to_owned());
+        return Err(ProbeError::Handler);
     };
-    HealthCheck::parse(&check)?;
+    HealthCheck::parse(&check).map_err(ProbeError::Syntax)?;
     Ok(check)
 }
 

@@ -131,6 +131,11 @@ impl Invocation {
     }
 }
 
+/// Returns whether the manifest or a flag replaces the image's entrypoint.
+pub(super) fn has_command(flags: &Flags, container: &Container) -> bool {
+    !flags.command.is_empty() || container.command.as_ref().is_some_and(|it| !it.is_empty())
+}
+
 /// Expands `$(NAME)` with the literal variables of the container.
 pub(super) fn expanded(word: &str, container: &Container) -> String {
     expand(word, |name| {

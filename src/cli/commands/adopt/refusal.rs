@@ -85,7 +85,7 @@ pub(super) enum Refusal {
     #[error(
         "the health check cannot express the readinessProbe, because {0}; pass an equivalent --health-check"
     )]
-    ReadinessProbe(String),
+    ReadinessProbe(ProbeError),
     #[error(
         "the container has no probe and no port, so kubesup cannot test an edit; pass --health-check, such as \
          http://pod-ip:80/"
@@ -141,3 +141,16 @@ pub(super) enum Skip {
     "no ConfigMap is mounted at {0}; pass --file with the mountPath of a configMap volume, or with a file in it"
 )]
 pub(super) struct NoMount(pub(super) PathBuf);
+
+/// The reason why the syntax of the health check cannot express a probe.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ProbeError {
+    #[error("its port is not one of the container's")]
+    UnknownPort,
+    #[error("it has httpHeaders")]
+    Headers,
+    #[error("it is not httpGet, tcpSocket or exec")]
+    Handler,
+    #[error("its request is invalid: {0}")]
+    Syntax(String),
+}

@@ -98,7 +98,10 @@ impl View {
 }
 
 fn generated_name(object: &Value) -> Option<&str> {
-    without_hash(name(object)).filter(|_| ["ConfigMap", "Secret"].contains(&kind(object)))
+    match kind(object) {
+        "ConfigMap" | "Secret" => without_hash(name(object)),
+        _ => None,
+    }
 }
 
 fn rename(value: &mut Value, parent: &str, names: &BTreeMap<String, String>) {
