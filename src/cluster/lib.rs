@@ -25,6 +25,7 @@ pub mod lookup;
 mod mock_server;
 mod other_groups;
 mod outage;
+pub mod paging;
 pub mod port_forward;
 mod resolver;
 pub mod rollout;
