@@ -5,6 +5,7 @@ pub mod check;
 pub mod config;
 mod container;
 pub mod copy;
+pub mod diff;
 mod failure;
 mod group_target;
 mod habitat;
@@ -77,6 +78,12 @@ pub enum Command {
     Leader(Box<leader::arguments::Arguments>),
     /// Show or control a rollout.
     Rollout(Box<rollout::arguments::Arguments>),
+    /// List the revisions of a workload.
+    History(Box<rollout::history::Arguments>),
+    /// Restore an earlier revision.
+    Undo(Box<rollout::undo::Arguments>),
+    /// Compare manifests with the Pods.
+    Diff(Box<diff::arguments::Arguments>),
     /// Query or control a running supervisor.
     Live(Box<live::arguments::Arguments>),
     /// Render templates into a directory.
@@ -99,6 +106,9 @@ impl Command {
             Command::Rbac(arguments) => block_on(rbac::rbac(*arguments, env)),
             Command::Leader(arguments) => block_on(leader::leader(*arguments, env)),
             Command::Rollout(arguments) => block_on(rollout::rollout(*arguments, env)),
+            Command::History(arguments) => block_on(rollout::history::history(*arguments, env)),
+            Command::Undo(arguments) => block_on(rollout::undo::undo(*arguments, env)),
+            Command::Diff(arguments) => block_on(diff::diff(*arguments, env)),
             Command::Live(arguments) => block_on(live::live(*arguments, env)),
         }
     }
@@ -117,8 +127,10 @@ Examples:
   # Run the demo from local manifests, without a cluster
   kubesup run -f examples/demo
 
-  # Show the status of the Pods of a Service
-  kubesup status --service demo";
+  # Find the workloads that do not run their ConfigMaps, see the edit, and undo it
+  kubesup status -A
+  kubesup rollout history -n shop deployment/web --revision 381afbd44e3d
+  kubesup rollout undo -n shop deployment/web";
 
 /// Run a program in a Kubernetes Pod and keep its configuration up to date
 #[derive(Parser)]
@@ -147,7 +159,9 @@ enum Cli {
     /// Show the leader of a service group, or transfer leadership
     #[command(subcommand)]
     Leader(leader::arguments::LeaderCommand),
-    /// Show or control the rollout of a ConfigMap edit
+    /// Compare the configuration in a checkout with what the Pods run
+    Diff(Box<diff::arguments::Arguments>),
+    /// Show, undo or control the rollout of a ConfigMap edit
     #[command(subcommand)]
     Rollout(rollout::arguments::RolloutCommand),
     #[command(flatten)]
@@ -192,9 +206,8 @@ impl Cli {
             Cli::Leader(command) => {
                 Invocation::Client(Command::Leader(Box::new(command.into_arguments())))
             }
-            Cli::Rollout(command) => {
-                Invocation::Client(Command::Rollout(Box::new(command.into_arguments())))
-            }
+            Cli::Rollout(command) => Invocation::Client(command.into_command()),
+            Cli::Diff(arguments) => Invocation::Client(Command::Diff(arguments)),
             Cli::Live(command) => {
                 let arguments = command.into_arguments()?;
                 let is_version = arguments.subcommand == live::arguments::Subcommand::Version;

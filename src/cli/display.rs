@@ -4,6 +4,7 @@
 
 mod causes;
 pub mod changes;
+pub mod diff;
 pub mod status;
 pub mod table;
 pub mod wrap;

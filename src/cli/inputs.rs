@@ -22,7 +22,7 @@ pub use pod::{in_cluster, load_options, local_environment, local_identity};
 use crate::StartError;
 
 /// The environment in which the process started.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct ProcessEnv {
     /// The environment variables that are valid UTF-8, excluding the gateway token.
     pub environment: BTreeMap<String, String>,

@@ -4,6 +4,8 @@
 //! and needs the same permission as the watch. The reports of a large group are never watched, so they use `get`.
 
 mod history;
+mod origin;
+mod restore;
 mod shards;
 
 use std::collections::BTreeMap;
@@ -27,6 +29,7 @@ use kubesup_state::rbac::{
 use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchError, WatchKey, WatchUpdate, pod};
 use tokio::sync::{mpsc, watch};
 
+pub use self::restore::{LiveConfigMaps, RestoreError};
 use super::access::{AccessError, Object, classify_error};
 use super::client::Connection;
 use super::freshness::Freshness;

@@ -97,6 +97,12 @@ pub fn entries(data: &StoredData) -> Vec<Entry> {
     parsed.and_then(Result::ok).unwrap_or_default()
 }
 
+/// Returns the entries of the revisions that have been stable, with the newest first.
+pub fn stable_entries(data: &StoredData) -> Vec<Entry> {
+    let all = entries(data).into_iter().take(MAX_REVISIONS + 1);
+    all.filter(|it| !it.is_superseded).collect()
+}
+
 /// Returns the stored copy of a revision in the history, unless it is missing or damaged.
 pub fn copy(data: &StoredData, revision: ConfigMapRevisionId) -> Option<ConfigMapRevision> {
     if let Some(bytes) = data.get(&stored_copy_key(revision)) {

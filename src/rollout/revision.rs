@@ -5,7 +5,7 @@
 //! field. ConfigMaps and keys are sorted by name. The revision is the start of the SHA-256 hash of the same fields, with
 //! each value replaced by its own SHA-256 hash.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -119,6 +119,13 @@ impl ConfigMapRevision {
     /// Returns the ConfigMaps.
     pub fn contents(&self) -> &Contents {
         &self.contents
+    }
+
+    /// Returns the names of the ConfigMaps that differ from those of another revision, or that only one of the two has.
+    pub fn changed_config_maps<'a>(&'a self, other: &'a ConfigMapRevision) -> BTreeSet<&'a String> {
+        let names = self.contents.keys().chain(other.contents.keys());
+        let is_changed = |name: &&String| self.contents.get(*name) != other.contents.get(*name);
+        names.filter(is_changed).collect()
     }
 }
 

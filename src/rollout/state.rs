@@ -274,7 +274,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// Returns whether the Pod has been healthy and ready with the revision, and no Secret has broken it.
-    pub(crate) fn has_worked(self) -> bool {
+    pub fn has_worked(self) -> bool {
         matches!(self, Outcome::Applied | Outcome::Signaled)
     }
 }

@@ -268,8 +268,15 @@ impl Group {
 
     /// Applies the Deployment with the current annotations. Its status is then outdated if the spec has changed.
     pub fn deploy(&self, replicas: usize) {
+        self.namespace.put::<Deployment>(self.deployment(replicas));
+    }
+
+    /// Returns the manifest of the Deployment.
+    pub fn deployment(&self, replicas: usize) -> Value {
         let labels = json!({"app.kubernetes.io/name": "demo"});
-        self.namespace.put::<Deployment>(json!({
+        json!({
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
             "metadata": {"name": "demo"},
             "spec": {
                 "replicas": replicas,
@@ -279,7 +286,7 @@ impl Group {
                     "spec": {"containers": [self.container], "volumes": self.volumes},
                 },
             },
-        }));
+        })
     }
 
     /// Reports in the Deployment's status that all Pods have its template.
@@ -414,6 +421,13 @@ impl Group {
     /// Runs `kubesup rollout` for the Deployment, with a member's permissions.
     pub fn command(&self, arguments: &[&str]) -> Outcome {
         let kubeconfig = self.namespace.server.kubeconfig(User::Kubesup);
+        let arguments = [&["rollout"], arguments, &["deployment/demo"]].concat();
+        self.run_with(&kubeconfig, &arguments)
+    }
+
+    /// Like `command`, as the administrator.
+    pub fn operate(&self, arguments: &[&str]) -> Outcome {
+        let kubeconfig = self.namespace.server.kubeconfig(User::Admin);
         let arguments = [&["rollout"], arguments, &["deployment/demo"]].concat();
         self.run_with(&kubeconfig, &arguments)
     }

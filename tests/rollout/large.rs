@@ -31,7 +31,7 @@ impl Group {
     }
 
     /// Returns a large group whose members have all reported.
-    fn large(members: u8) -> Group {
+    pub fn large(members: u8) -> Group {
         let mut group = Group::with_low_limit(REPORT_VERBS);
         group.scale_up(members);
         group.expect_reports(members.into());

@@ -1,6 +1,7 @@
 //! Tests canary rollouts with one kubesup process for each member, on a real API server.
 
 mod causes;
+mod diff;
 mod disk;
 mod effect;
 mod failures;
@@ -13,9 +14,12 @@ mod large;
 mod large_upgrade;
 mod output;
 mod progress;
+mod recorded;
 mod starts;
 mod startup_settings;
 mod success;
+mod undo;
+mod undo_writes;
 mod upgrade;
 
 use group::{Group, STATE};

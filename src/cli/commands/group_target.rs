@@ -4,10 +4,10 @@ use clap::Args;
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_check::{CheckInput, ResolvedPod, Rule, Subject};
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
-use kubesup_cluster::workload::Workloads;
+use kubesup_cluster::workload::{self, Workloads};
 use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_rollout::{ErrorKind, RolloutError, WorkloadRef};
-use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load};
+use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load, printable};
 use kubesup_state::PodIdentity;
 
 use super::failure::Failure;
@@ -41,7 +41,60 @@ impl GroupFlags {
     }
 }
 
+/// The flags that select a group by its workload, for a command that needs the Pod template.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub(super) struct WorkloadFlags {
+    /// Deployment, StatefulSet or DaemonSet, such as deployment/web
+    #[arg(value_parser = workload_argument::parse)]
+    pub(super) workload: WorkloadRef,
+    #[command(flatten)]
+    pub(super) cluster: ClusterFlags,
+    /// Namespace of the workload [default: the namespace of the context]
+    #[arg(short, long)]
+    pub(super) namespace: Option<String>,
+    /// Group name [default: the group in the Pod template]
+    #[arg(long)]
+    pub(super) group: Option<String>,
+}
+
+impl WorkloadFlags {
+    pub(super) fn cluster_options(&self) -> KubeconfigOptions {
+        self.cluster.clone().with_namespace(self.namespace.clone())
+    }
+
+    /// Returns the command line of another `kubesup rollout` command for the same workload.
+    pub(super) fn command(&self, verb: &str) -> String {
+        let options = self.cluster_options();
+        let kubeconfig = options.kubeconfig.map(|it| it.display().to_string());
+        let mut words = vec![format!("kubesup rollout {verb}")];
+        for (flag, value) in [
+            ("--kubeconfig", &kubeconfig),
+            ("--context", &options.context),
+            ("-n", &options.namespace),
+            ("--group", &self.group),
+        ] {
+            let value = value.as_deref().and_then(|it| shlex::try_quote(it).ok());
+            words.extend(value.map(|it| format!("{flag} {}", printable::line(&it))));
+        }
+        words.push(workload::argument(&self.workload));
+        words.join(" ")
+    }
+}
+
+impl From<WorkloadFlags> for GroupFlags {
+    fn from(flags: WorkloadFlags) -> GroupFlags {
+        GroupFlags {
+            workload: Some(flags.workload),
+            cluster: flags.cluster,
+            namespace: flags.namespace,
+            service: None,
+            group: flags.group,
+        }
+    }
+}
+
 /// A connection to the namespace of a group.
+#[derive(Clone)]
 pub(super) struct GroupTarget {
     pub(super) client: kube::Client,
     pub(super) namespace: String,

@@ -173,10 +173,8 @@ pub(super) fn load_files(files: &Files) -> Result<LoadedManifests, StartError> {
         ..Arguments::default()
     };
     let process_env = ProcessEnv {
-        environment: BTreeMap::new(),
-        token: None,
-        hostname: String::new(),
         piped: files.piped.clone(),
+        ..ProcessEnv::default()
     };
     load_manifests(&arguments, &process_env)
 }

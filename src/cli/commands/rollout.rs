@@ -1,16 +1,22 @@
 //! Implements `kubesup rollout`: shows a group's rollout, waits for its result, and retries or promotes its target.
+//!
+//! [`history`] and [`undo`] work on its stable revisions.
 
 pub mod arguments;
 mod attention;
 mod audit;
 mod changed_keys;
 mod failure;
+pub mod history;
 mod pin;
 pub(crate) mod program_error;
 mod progress;
 mod report;
+pub(super) mod revisions;
 mod selected;
 mod step;
+mod timeline;
+pub mod undo;
 mod unready;
 mod unready_tracker;
 mod wait;

@@ -143,12 +143,8 @@ impl SharedFlags {
     /// Combines these flags with the settings in `matches`.
     pub(super) fn into_arguments(self, matches: &ArgMatches) -> Arguments {
         let (flags, package) = settings::layer(matches);
-        let kustomizations = self
-            .kustomize
-            .iter()
-            .map(|dir| dir.join("kustomization.yaml"));
         Arguments {
-            manifests: self.filename.into_iter().chain(kustomizations).collect(),
+            manifests: manifest_paths(&self.filename, &self.kustomize),
             recursive: self.recursive,
             pod: self.pod,
             namespace: self.namespace,
@@ -160,6 +156,14 @@ impl SharedFlags {
             ..Arguments::default()
         }
     }
+}
+
+/// Returns the paths of the manifests that `-f` and `-k` name.
+pub(super) fn manifest_paths(files: &[PathBuf], kustomizations: &[PathBuf]) -> Vec<PathBuf> {
+    let kustomizations = kustomizations
+        .iter()
+        .map(|it| it.join("kustomization.yaml"));
+    files.iter().cloned().chain(kustomizations).collect()
 }
 
 /// The flags that select a cluster, as in kubectl.

@@ -8,10 +8,7 @@ use kubesup_rollout::{
     stored_copy_key,
 };
 
-use super::{GroupRollout, annotation, compute, revision_of};
-
-/// The annotation that `kubectl rollout history` shows for a workload.
-const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
+use super::{GroupRollout, compute, origin, revision_of};
 
 impl GroupRollout {
     /// Reads the `resourceVersion` and the `binaryData` of the state object.
@@ -55,7 +52,7 @@ impl GroupRollout {
             return Err(RolloutError::new(ErrorKind::Conflict, message));
         }
         let origin = Origin {
-            time: Some(clock::wall().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()),
+            time: Some(origin::format_time(clock::wall())),
             cause: self.read_cause(group).await,
         };
         compute(move || patch.with_data(&data, origin)).await
@@ -64,18 +61,7 @@ impl GroupRollout {
     /// Returns the cause of the stable revision, unless the ConfigMaps cannot be read or have changed again.
     async fn read_cause(&self, group: &Group) -> Option<String> {
         let objects = self.read_all(&group.config_maps).await.ok()?;
-        let cause = cause(&objects)?;
+        let cause = origin::of(&objects).cause?;
         (revision_of(objects).await.ok()?.id() == group.stable).then_some(cause)
     }
-}
-
-/// Returns the change cause or the field manager of the ConfigMap that was written last.
-fn cause(objects: &[ConfigMap]) -> Option<String> {
-    let writes = objects.iter().flat_map(|object| {
-        let entries = object.metadata.managed_fields.iter().flatten();
-        entries.map(move |entry| (object, entry))
-    });
-    let (object, entry) = writes.max_by_key(|(_, entry)| entry.time.as_ref())?;
-    let annotated = annotation(&object.metadata, CHANGE_CAUSE).map(str::to_owned);
-    annotated.or_else(|| entry.manager.clone())
 }

@@ -29,7 +29,7 @@ pub(super) fn now() -> u64 {
 }
 
 /// Enables color on a terminal, unless `NO_COLOR` is set or `TERM` is unset or `dumb`.
-pub(super) fn color_mode(process_env: &ProcessEnv) -> ColorMode {
+pub(in crate::commands) fn color_mode(process_env: &ProcessEnv) -> ColorMode {
     let environment = &process_env.environment;
     let none = environment
         .get("NO_COLOR")
@@ -43,6 +43,6 @@ pub(super) fn color_mode(process_env: &ProcessEnv) -> ColorMode {
 }
 
 /// Prints text that is already escaped.
-pub(super) fn print_escaped(text: &str) -> Result<(), StartError> {
+pub(in crate::commands) fn print_escaped(text: &str) -> Result<(), StartError> {
     write(text.as_bytes())
 }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use kubesup_rollout::ConfigMapRevisionId;
 
+use super::{history, undo};
+use crate::commands::Command;
 use crate::commands::group_target::GroupFlags;
 use crate::commands::live::arguments::{Output, parse_duration};
 
@@ -39,7 +41,8 @@ pub enum Action {
 const HELP: &str = "\
 Examples:
   kubesup rollout status deployment/web --wait
-  kubesup rollout retry deployment/web";
+  kubesup rollout history deployment/web
+  kubesup rollout undo deployment/web";
 
 const STATUS: &str = "\
 Exit status: 1 if the rollout failed, another revision replaced it or a timeout expired,
@@ -100,6 +103,10 @@ pub(in crate::commands) enum RolloutCommand {
         #[command(flatten)]
         flags: GroupFlags,
     },
+    /// List the revisions of a workload's ConfigMaps, or show what an edit has changed
+    History(history::Arguments),
+    /// Restore an earlier revision of a workload's ConfigMaps, or abort a rollout
+    Undo(undo::Arguments),
     /// Try a failed revision on a canary again
     #[command(after_help = RETRY)]
     Retry(GroupFlags),
@@ -109,16 +116,18 @@ pub(in crate::commands) enum RolloutCommand {
 }
 
 impl RolloutCommand {
-    pub(in crate::commands) fn into_arguments(self) -> Arguments {
+    pub(in crate::commands) fn into_command(self) -> Command {
         let (show_output, revision) = match self {
             Self::Status {
                 show_output,
                 revision,
                 ..
             } => (show_output, revision),
-            Self::Retry(_) | Self::Promote(_) => (false, None),
+            _ => (false, None),
         };
         let (action, flags) = match self {
+            Self::History(arguments) => return Command::History(Box::new(arguments)),
+            Self::Undo(arguments) => return Command::Undo(Box::new(arguments)),
             Self::Status {
                 wait: true,
                 timeout,
@@ -136,12 +145,12 @@ impl RolloutCommand {
             Self::Retry(flags) => (Action::Retry, flags),
             Self::Promote(flags) => (Action::Promote, flags),
         };
-        Arguments {
+        Command::Rollout(Box::new(Arguments {
             action,
             flags,
             show_output,
             revision,
-        }
+        }))
     }
 }
 

@@ -6,51 +6,67 @@ use std::fmt;
 use kubesup_render::package::document::{Format, parse};
 use kubesup_rollout::{Blob, ConfigMapRevision};
 use kubesup_settings::truncate;
+use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// Maximum number of names in a list. `kubesup history` shows the whole edit.
+/// Maximum number of names in a list. `kubesup rollout history --revision` shows the whole edit.
 const MAX_NAMES: usize = 3;
 
 /// The keys that an edit adds to one ConfigMap, changes or removes.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub(super) struct ChangedKeys {
     pub(super) config_map: String,
-    /// The keys. A document is followed by its own changed keys, as in `values.toml (greeting)`.
     keys: Vec<String>,
+    /// The keys as users see them. A document is followed by its own changed keys, as in `values.toml (greeting)`.
+    #[serde(skip)]
+    labels: Vec<String>,
+}
+
+impl ChangedKeys {
+    fn describe(&self, max_names: usize) -> String {
+        let keys = truncate::list(self.labels.iter().cloned(), max_names);
+        let keys = if keys.is_empty() { keys } else { keys + " in " };
+        format!("{keys}ConfigMap {}", self.config_map)
+    }
 }
 
 impl fmt::Display for ChangedKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.keys.is_empty() {
-            let keys = truncate::list(self.keys.iter().cloned(), MAX_NAMES);
-            write!(f, "{keys} in ")?;
-        }
-        write!(f, "ConfigMap {}", self.config_map)
+        f.write_str(&self.describe(MAX_NAMES))
     }
+}
+
+/// Names the first keys of an edit, without their ConfigMaps.
+pub(super) fn summary(changes: &[ChangedKeys]) -> String {
+    let labels = changes.iter().flat_map(|it| it.labels.iter().cloned());
+    truncate::list(labels, MAX_NAMES)
+}
+
+/// Names all keys of an edit, with their ConfigMaps.
+pub(super) fn all(changes: &[ChangedKeys]) -> String {
+    let texts: Vec<_> = changes.iter().map(|it| it.describe(usize::MAX)).collect();
+    texts.join("; ")
 }
 
 /// Returns an entry for each ConfigMap that differs.
 pub(super) fn between(before: &ConfigMapRevision, after: &ConfigMapRevision) -> Vec<ChangedKeys> {
-    let (before, after) = (before.contents(), after.contents());
     let mut changes = Vec::new();
-    let names: BTreeSet<_> = before.keys().chain(after.keys()).collect();
-    for name in names {
-        let (old, new) = (before.get(name), after.get(name));
-        if old == new {
-            continue;
-        }
-        let keys: BTreeSet<_> = old
+    for name in before.changed_config_maps(after) {
+        let sides = [before, after].map(|it| it.contents().get(name));
+        let keys: BTreeSet<_> = sides
             .into_iter()
-            .chain(new)
+            .flatten()
             .flat_map(|it| it.keys())
             .collect();
-        let keys = keys.into_iter().filter_map(|key| {
-            let [old, new] = [old, new].map(|data| data?.get(key));
-            (old != new).then(|| describe(key, old, new))
+        let changed = keys.into_iter().filter_map(|key| {
+            let [old, new] = sides.map(|data| data?.get(key));
+            (old != new).then(|| (key.clone(), describe(key, old, new)))
         });
+        let (keys, labels) = changed.unzip();
         changes.push(ChangedKeys {
             config_map: name.clone(),
-            keys: keys.collect(),
+            keys,
+            labels,
         });
     }
     changes

@@ -28,7 +28,7 @@ use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
-use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings};
+use crate::commands::group_target::{self, GroupFlags, GroupName, GroupTarget, PodSettings};
 use crate::commands::live::{self, Disclosure, Query, without_hidden_end};
 use crate::display::changes::parse_history;
 
@@ -50,7 +50,7 @@ pub(super) struct SelectedGroup<'a> {
     pub(super) target: GroupTarget,
     pub(super) rollout: GroupRollout,
     workloads: Workloads,
-    arguments: &'a Arguments,
+    flags: GroupFlags,
     process_env: &'a ProcessEnv,
     disclosure: Disclosure,
     /// The problems that only the Pod that runs the command can detect.
@@ -60,7 +60,7 @@ pub(super) struct SelectedGroup<'a> {
 impl<'a> SelectedGroup<'a> {
     /// Selects the group of the workload, of `--service`, or of this Pod.
     pub(super) async fn new(
-        arguments: &'a Arguments,
+        arguments: &Arguments,
         process_env: &'a ProcessEnv,
     ) -> Result<SelectedGroup<'a>, Failure> {
         let flags = &arguments.flags;
@@ -89,16 +89,30 @@ impl<'a> SelectedGroup<'a> {
             let group = settings.group;
             (target, GroupName { service, group })
         };
-        let (client, namespace) = (&target.client, &target.namespace);
         Ok(SelectedGroup {
+            disclosure: Disclosure::new(arguments.show_output, process_env),
+            problems,
+            ..SelectedGroup::of(target, &name, flags.clone(), process_env)
+        })
+    }
+
+    /// Selects the group with this name.
+    pub(super) fn of(
+        target: GroupTarget,
+        name: &GroupName,
+        flags: GroupFlags,
+        process_env: &'a ProcessEnv,
+    ) -> SelectedGroup<'a> {
+        let (client, namespace) = (&target.client, &target.namespace);
+        SelectedGroup {
             rollout: GroupRollout::new(client.clone(), namespace, &name.service, &name.group),
             workloads: Workloads::new(client.clone(), namespace),
             target,
-            arguments,
+            flags,
             process_env,
-            disclosure: Disclosure::new(arguments.show_output, process_env),
-            problems,
-        })
+            disclosure: Disclosure::new(false, process_env),
+            problems: Vec::new(),
+        }
     }
 
     /// Returns the state and its version.
@@ -118,10 +132,10 @@ impl<'a> SelectedGroup<'a> {
 
     /// Adds the other likely causes of a missing state: a wrong name, or a workload without a canary rollout.
     async fn explain_missing(&self, error: RolloutError) -> RolloutError {
-        let hint = if let Some(reference) = &self.arguments.flags.workload {
+        let hint = if let Some(reference) = &self.flags.workload {
             let workload = workload::argument(reference);
             format!("also check that {workload} sets rollout to canary")
-        } else if self.arguments.flags.service.is_some() {
+        } else if self.flags.service.is_some() {
             let groups = self.workloads.suggestion().await;
             format!("if the name is wrong: {groups}")
         } else {
@@ -146,7 +160,7 @@ impl<'a> SelectedGroup<'a> {
         let merged = survey.merge(&state);
         let (group, peers) = (merged.group.as_ref(), &survey.peers);
         let recorded = group.and_then(|group| group.workload.as_ref());
-        let owner = match recorded.or(self.arguments.flags.workload.as_ref()) {
+        let owner = match recorded.or(self.flags.workload.as_ref()) {
             None => Owner::Unknown,
             Some(reference) => match self.read_workload(reference).await {
                 Ok(mut object) => {
@@ -235,10 +249,7 @@ impl<'a> SelectedGroup<'a> {
     /// Reads a workload, or the one in the arguments if it no longer exists. After a change of the kind, the state names
     /// the previous workload until a member can read the new one.
     async fn read_workload(&self, reference: &WorkloadRef) -> Result<WorkloadObject, RolloutError> {
-        match (
-            self.workloads.read(reference).await,
-            &self.arguments.flags.workload,
-        ) {
+        match (self.workloads.read(reference).await, &self.flags.workload) {
             (Err(error), Some(named)) if error.kind == ErrorKind::Missing && named != reference => {
                 self.workloads.read(named).await
             }
@@ -524,7 +535,7 @@ impl<'a> SelectedGroup<'a> {
     }
 
     fn cluster(&self) -> Option<Cluster> {
-        let (options, process_env) = (&self.arguments.flags.cluster_options(), self.process_env);
+        let (options, process_env) = (&self.flags.cluster_options(), self.process_env);
         let mut target = port_forward::local_target(options, &process_env.environment).ok()?;
         target.namespace.clone_from(&self.target.namespace);
         Cluster::new(target).ok()

@@ -1,0 +1,100 @@
+//! Compares the parts of two Pod templates that decide which files a Pod has.
+//!
+//! The API server adds defaults to a template, so only `kubectl diff` can compare all of it. It changes none of these parts.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use kubesup_settings::keys::ANNOTATION_PREFIX;
+use serde_json::{Value, json};
+
+/// The fields of a Pod's spec that refer to a ConfigMap or a Secret, with that kind.
+const REFERENCES: [(&str, &str); 6] = [
+    ("configMap", "ConfigMap"),
+    ("configMapRef", "ConfigMap"),
+    ("configMapKeyRef", "ConfigMap"),
+    ("secret", "Secret"),
+    ("secretRef", "Secret"),
+    ("secretKeyRef", "Secret"),
+];
+
+/// A description that can be printed, and a value that is only compared.
+type Part<'a> = (String, Option<&'a str>);
+
+/// Returns a description of each part that differs, or that only one template has.
+pub(super) fn differences(one: &Pod, other: &Pod) -> Vec<String> {
+    let (one, other) = (parts(one), parts(other));
+    let names = one
+        .symmetric_difference(&other)
+        .map(|(name, _)| name.clone());
+    names.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+fn parts(pod: &Pod) -> BTreeSet<Part<'_>> {
+    let mut parts = BTreeSet::new();
+    for (name, value) in pod.annotations() {
+        if name.contains(ANNOTATION_PREFIX) {
+            parts.insert((format!("annotation {name}"), Some(value.as_str())));
+        }
+    }
+    if let Some(spec) = &pod.spec {
+        for container in spec
+            .init_containers
+            .iter()
+            .flatten()
+            .chain(&spec.containers)
+        {
+            parts.insert((
+                format!("the image of {}", container.name),
+                container.image.as_deref(),
+            ));
+        }
+    }
+    add_references(&json!(pod.spec), &mut parts);
+    parts
+}
+
+/// Adds the ConfigMaps and Secrets. The name of a package's ConfigMap ends in the hash of its templates.
+fn add_references(value: &Value, parts: &mut BTreeSet<Part<'_>>) {
+    for item in value.as_array().into_iter().flatten() {
+        add_references(item, parts);
+    }
+    for (field, item) in value.as_object().into_iter().flatten() {
+        let name = item.get("name").or(item.get("secretName"));
+        if let Some((_, kind)) = REFERENCES.iter().find(|(it, _)| it == field)
+            && let Some(name) = name.and_then(Value::as_str)
+        {
+            parts.insert((format!("{kind} {name}"), None));
+        }
+        add_references(item, parts);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pod(check: &str, package: &str, mode: Option<i32>) -> Pod {
+        let volume = json!({"name": "a", "projected": {"defaultMode": mode, "sources": [{"configMap": {"name": package}}]}});
+        let pod = json!({
+            "metadata": {"annotations": {"kubesup.dev/check": check, "example.com/time": package}},
+            "spec": {"containers": [{"name": "web", "image": "nginx"}], "volumes": [volume]},
+        });
+        serde_json::from_value(pod).expect("a Pod")
+    }
+
+    #[test]
+    fn names_settings_and_packages_but_ignores_defaults() {
+        let checkout = pod("true", "package-1", None);
+        assert!(differences(&checkout, &pod("true", "package-1", Some(420))).is_empty());
+        assert_eq!(
+            differences(&checkout, &pod("test --password x", "package-2", None)),
+            [
+                "ConfigMap package-1",
+                "ConfigMap package-2",
+                "annotation kubesup.dev/check"
+            ]
+        );
+    }
+}

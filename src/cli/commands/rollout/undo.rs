@@ -1,0 +1,179 @@
+//! Implements `kubesup rollout undo`: shows the diff to an earlier revision, asks, and writes it to the ConfigMaps.
+//!
+//! The members treat the result like any other edit.
+
+mod guard;
+
+use std::io::{self, Write as _};
+
+use kubesup_cluster::rollout::RestoreError;
+use kubesup_cluster::workload;
+use kubesup_os::blocking::Blocking;
+use kubesup_rollout::ConfigMapRevision;
+
+use super::progress::print_text;
+use super::revisions::Revisions;
+use crate::commands::failure::{Failure, exit_code, print_error};
+use crate::commands::group_target::WorkloadFlags;
+use crate::commands::live::output::{color_mode, print_escaped};
+use crate::display::diff;
+use crate::{ProcessEnv, StartError};
+
+const HELP: &str = "\
+Without --to-revision, the command restores the stable revision if the latest edit has failed or is
+still rolling out, and otherwise the revision before it. It shows the diff, and asks before it
+writes the ConfigMaps with your credentials. It changes no Secret, no Pod template and nothing in
+Git, so revert the edit there too.
+
+Exit status: 0 on success, 1 if nothing was restored, 2 if a request has failed.
+
+Examples:
+  # Undo the last edit of the Deployment web in the namespace shop, or abort its rollout
+  kubesup rollout undo -n shop deployment/web
+
+  # Restore a revision that kubesup rollout history lists, without a question
+  kubesup rollout undo deployment/web --to-revision 381afbd44e3d --yes";
+
+/// The arguments of `kubesup rollout undo`.
+#[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
+#[group(skip)]
+#[command(after_help = HELP)]
+pub struct Arguments {
+    /// Revision to restore, such as 381afbd44e3d [default: the revision before the latest]
+    #[arg(long, value_name = "ID")]
+    to_revision: Option<String>,
+    /// Write the ConfigMaps without asking
+    #[arg(short, long)]
+    yes: bool,
+    /// Write the ConfigMaps even if Argo CD or Flux would apply the edit again
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    flags: WorkloadFlags,
+}
+
+/// Restores an earlier revision.
+pub async fn undo(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, StartError> {
+    exit_code(Box::pin(execute(&arguments, &process_env)).await)
+}
+
+async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {
+    let (target, revisions) = Revisions::of_arguments(&arguments.flags, process_env).await?;
+    let (live, rollout) = (&revisions.live, &revisions.rollout);
+    let wanted = match &arguments.to_revision {
+        Some(id) => revisions.timeline.find(id)?.content,
+        None => revisions.timeline.before(live.revision.id())?.content,
+    };
+    let (name, id) = (workload::argument(&arguments.flags.workload), wanted.id());
+    if *wanted == live.revision {
+        print_text(&format!(
+            "{name} skipped undo (the ConfigMaps already have revision {id})"
+        ))?;
+        return Ok(0);
+    }
+    guard::check_names(&revisions.settings, &live.revision, wanted)?;
+    print_escaped(&diff::unified(
+        &live.revision,
+        wanted,
+        color_mode(process_env),
+    ))?;
+
+    let changed = live.revision.changed_config_maps(wanted);
+    let managed = guard::check_gitops(changed.iter().filter_map(|name| live.get(name)));
+    if !arguments.force {
+        managed?;
+    }
+    let tested = rollout.test_restore(live, wanted).await;
+    tested.map_err(|error| target.name_server(error.into()))?;
+    for warning in warnings(&revisions, wanted) {
+        print_error(&format!("warning: {warning}"));
+    }
+    let question = format!(
+        "Restore revision {id} of {name} in namespace {}?",
+        target.namespace
+    );
+    if !arguments.yes && !confirm(&question).await {
+        let message =
+            "the undo was not confirmed, and nothing was changed; answer y, or pass --yes";
+        return Err(Failure::Unsuccessful(message.to_owned()));
+    }
+
+    let restored = rollout.restore(live, wanted).await;
+    for error in restored.map_err(|error| target.name_server(error.into()))? {
+        print_error(&format!(
+            "warning: {error}; the next server-side apply may need --force-conflicts"
+        ));
+    }
+    let mut lines = Vec::new();
+    for config_map in changed {
+        let exists = wanted.contents().contains_key(config_map);
+        let result = if exists { "restored" } else { "deleted" };
+        lines.push(format!("configmap/{config_map} {result}"));
+    }
+    lines.push(
+        "Git still has the edit. Revert it there too, or the next apply repeats it.".to_owned(),
+    );
+    let status = arguments.flags.command("status");
+    lines.push(format!(
+        "To wait until the Pods run revision {id}: {status} --wait"
+    ));
+    print_escaped(&(lines.join("\n") + "\n"))?;
+    Ok(0)
+}
+
+/// Returns what the user should know in addition to the diff.
+fn warnings(revisions: &Revisions, wanted: &ConfigMapRevision) -> Vec<String> {
+    let (group, workload) = (&revisions.group, &revisions.workload.workload);
+    let mut warnings = Vec::new();
+    if group
+        .stable_template
+        .is_some_and(|it| it.id != workload.template)
+    {
+        warnings.push(format!(
+            "the Pod template has changed too; to restore it, also run kubectl rollout undo {}",
+            workload::argument(&workload.reference)
+        ));
+    }
+    if group
+        .starts
+        .failure
+        .iter()
+        .any(|(id, _)| *id == wanted.id())
+    {
+        warnings.push(format!(
+            "new Pods could not start with revision {}; pass --to-revision to restore an earlier one",
+            wanted.id()
+        ));
+    }
+    warnings
+}
+
+/// Asks on stderr, and returns whether the answer on stdin is yes.
+async fn confirm(question: &str) -> bool {
+    // A closed pipe is not an error.
+    let _ = write!(io::stderr(), "{question} [y/N] ");
+    // The connection to the API server needs this thread for its pings.
+    let mut reading = Blocking::spawn_or_run("answer", || io::stdin().lines().next()?.ok());
+    let answer = reading.wait().await.and_then(Result::ok).flatten();
+    if answer.is_none() || !io::IsTerminal::is_terminal(&io::stdin()) {
+        let _ = writeln!(io::stderr());
+    }
+    answer.is_some_and(|it| ["y", "yes"].contains(&it.trim().to_lowercase().as_str()))
+}
+
+impl From<guard::Objection> for Failure {
+    fn from(objection: guard::Objection) -> Failure {
+        Failure::Unsuccessful(objection.to_string())
+    }
+}
+
+impl From<RestoreError> for Failure {
+    fn from(error: RestoreError) -> Failure {
+        match error {
+            RestoreError::Edited(_) => Failure::Unsuccessful(error.to_string()),
+            RestoreError::Request(_) | RestoreError::Partial(..) => {
+                Failure::Query(error.to_string())
+            }
+        }
+    }
+}
