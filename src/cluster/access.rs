@@ -14,6 +14,8 @@ use kube::{Api, Client, Resource};
 use kubesup_state::rbac::Rule;
 use serde::de::DeserializeOwned;
 
+use super::proxy::connector::ProxyError;
+use super::retry_after;
 use super::sanitize::sanitize;
 use super::timeouts::CALL;
 use super::watch_error::chain;
@@ -45,6 +47,9 @@ pub enum AccessError {
         "cannot verify the API server certificate: {0}; check that the kubeconfig or CA belongs to this cluster"
     )]
     Untrusted(String),
+    /// The proxy has not opened a tunnel to the API server.
+    #[error(transparent)]
+    Proxy(ProxyError),
     /// The API server returned another error status.
     #[error("{0}")]
     Rejected(String),
@@ -156,7 +161,7 @@ async fn is_allowed(
 pub(super) async fn with_timeout<T>(
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, AccessError> {
-    match tokio::time::timeout(CALL, call).await {
+    match retry_after::timeout(CALL, call).await {
         Ok(response) => response.map_err(|error| classify_error(&error)),
         Err(_elapsed) => Err(AccessError::Unreachable(format!(
             "no response within {CALL:?}"
@@ -176,6 +181,9 @@ pub(super) fn classify_error(error: &kube::Error) -> AccessError {
     let mut cause = String::new();
     for error in chain(error) {
         cause = error.to_string();
+        if let Some(error) = error.downcast_ref::<ProxyError>() {
+            return AccessError::Proxy(error.clone());
+        }
         if error.is::<AuthError>() {
             return AccessError::Credentials(cause);
         }

@@ -1,6 +1,6 @@
 //! Builds API server clients from the in-cluster environment or a kubeconfig file.
 //!
-//! Ignores `KUBECONFIG` and the proxy variables, because they belong to the application.
+//! In a Pod, `KUBECONFIG` and the proxy variables belong to the application. Only a command with a kubeconfig uses them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,12 +12,9 @@ use std::sync::Arc;
 use http::uri::Scheme;
 use http::{Request, Response, Uri};
 use hyper::body::Bytes;
-use hyper_util::client::legacy::{self, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
 use kube::client::Body;
 use kube::client::ConfigExt as _;
 use kube::client::middleware::{AuthLayer, ExtraHeadersLayer};
-use kube::client::retry::RetryPolicy;
 use kube::config::{ExecInteractiveMode, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 use rustls::ClientConfig;
@@ -25,11 +22,12 @@ use rustls::pki_types::ServerName;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
 use super::outage::Coordinator;
-use super::resolver::Resolver;
+use super::proxy::{InvalidProxy, Proxy};
+use super::retry_after::{self, COMMAND_RETRIES};
 use super::small_file;
 use super::timeouts::Timeouts;
 use super::token::{self, TokenReader};
-use super::transport::Transport;
+use super::transport::{HttpVersions, Transport};
 
 /// Maximum size in bytes of the service account's token or CA file.
 ///
@@ -80,17 +78,9 @@ pub enum ClientError {
         /// The cause.
         source: Box<KubeconfigError>,
     },
-    /// The cluster is behind a proxy.
-    #[error(
-        "cannot use the kubeconfig: {}: cluster {cluster} has a proxy-url, which kubesup does not support; \
-         remove it, or run kubectl proxy and use that address as the server", file.display()
-    )]
-    Proxy {
-        /// The kubeconfig path.
-        file: PathBuf,
-        /// The cluster name in the kubeconfig.
-        cluster: String,
-    },
+    /// The kubeconfig or a variable has an invalid proxy URL.
+    #[error(transparent)]
+    Proxy(#[from] InvalidProxy),
     /// A certificate, a key or the TLS server name is invalid.
     #[error(
         "cannot set up TLS to {server}: {origin}: {problem}; check the certificates and keys{hint}"
@@ -132,16 +122,34 @@ pub struct Access {
     origin: String,
     /// Replaces the credentials of `config` in a [`Connection`].
     token: Option<TokenReader>,
+    /// Replaces the proxy of `config`.
+    proxy: Option<Proxy>,
+    /// How often a client repeats a request after `Retry-After`.
+    retries: u32,
 }
 
-/// Shows the server address and its source, so that users can notice a wrong cluster.
+/// Shows the server address, its source and any proxy, so that users can notice a wrong cluster.
 impl fmt::Display for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (from {})", authority(&self.config), self.origin)
+        write!(f, "{} (from {})", authority(&self.config), self.origin)?;
+        match &self.proxy {
+            Some(proxy) => write!(f, " through the proxy {proxy}"),
+            None => Ok(()),
+        }
     }
 }
 
 impl Access {
+    fn new(config: Config, origin: &Path) -> Access {
+        Access {
+            config,
+            origin: origin.display().to_string(),
+            token: None,
+            proxy: None,
+            retries: 0,
+        }
+    }
+
     /// Makes a [`Connection`] take its token from the reader, instead of reading the file.
     pub fn use_token(&mut self, reader: TokenReader) {
         self.config.auth_info.token_file = None;
@@ -160,34 +168,32 @@ impl Access {
         &self.config.default_namespace
     }
 
-    /// Builds a client for commands. Unlike a [`Connection`], this client uses HTTP/1.1, supports protocol upgrades
-    /// and retries throttled requests. `Client::try_from` is similar, but resolves names with the C library.
-    pub(super) fn plain(self) -> Result<Client, ClientError> {
-        let Access { config, origin, .. } = self;
+    /// Makes the clients repeat a request after `Retry-After`, which only a command may do.
+    pub(super) fn for_command(self) -> Access {
+        Access {
+            retries: COMMAND_RETRIES,
+            ..self
+        }
+    }
+
+    /// Builds a client that uses HTTP/1.1, and therefore supports protocol upgrades. `Client::try_from` is similar, but
+    /// resolves names with the C library.
+    pub(super) fn plain(mut self) -> Result<Client, ClientError> {
+        self.prepare_tls();
+        let tls = self.config.rustls_client_config();
+        Ok(Connection::new(self, tls, HttpVersions::Http1, Timeouts::default())?.client())
+    }
+
+    /// Installs the TLS provider, and avoids loading the system roots if no certificate needs them.
+    fn prepare_tls(&mut self) {
         // Fails only if a provider is already installed, and ring is the only provider in the binary.
         #[expect(deprecated, reason = "see rustls in Cargo.toml")]
         let _already_installed = rustls::crypto::ring::default_provider().install_default();
-        let failed = |error: kube::Error| ClientError::Tls {
-            server: authority(&config),
-            origin: origin.clone(),
-            problem: error.to_string(),
-            hint: "",
-        };
-        let mut tcp = HttpConnector::new_with_resolver(Resolver);
-        tcp.enforce_http(false);
-        tcp.set_connect_timeout(config.connect_timeout);
-        let auth = config.auth_layer().map_err(failed)?;
-        let https = config
-            .rustls_https_connector_with_connector(tcp)
-            .map_err(failed)?;
-        let service = ServiceBuilder::new()
-            .layer(config.base_uri_layer())
-            .retry(RetryPolicy::server_retry())
-            .option_layer(auth)
-            .layer(config.extra_headers_layer().map_err(failed)?)
-            .map_err(BoxError::from)
-            .service(legacy::Client::builder(TokioExecutor::new()).build::<_, Body>(https));
-        Ok(Client::new(service, config.default_namespace))
+        let uses_tls = self.config.cluster_url.scheme() == Some(&Scheme::HTTPS)
+            || self.proxy.as_ref().is_some_and(Proxy::uses_tls);
+        if !uses_tls || self.config.accept_invalid_certs {
+            self.config.root_cert.get_or_insert_default();
+        }
     }
 }
 
@@ -245,11 +251,7 @@ pub fn in_cluster(
     config.root_cert_file = Some(authority);
     // Skip loading the system roots, because the CA file replaces them.
     config.root_cert = Some(Vec::new());
-    Ok(Access {
-        config,
-        origin: service_account.display().to_string(),
-        token: None,
-    })
+    Ok(Access::new(config, service_account))
 }
 
 /// Configures access from the current context of a kubeconfig file.
@@ -261,9 +263,22 @@ pub fn kubeconfig(file: &Path) -> Result<Access, ClientError> {
     kubeconfigs(&[file.to_owned()], None)
 }
 
+/// Configures a command's access as kubectl does, with the proxy variables of `environment`.
+pub(super) fn user_kubeconfigs(
+    files: &[PathBuf],
+    context: Option<&str>,
+    environment: &BTreeMap<String, String>,
+) -> Result<Access, ClientError> {
+    let mut access = kubeconfigs(files, context)?.for_command();
+    if access.proxy.is_none() {
+        access.proxy = Proxy::of_environment(&access.config.cluster_url, environment)?;
+    }
+    Ok(access)
+}
+
 /// Configures access from merged kubeconfig files, where earlier files take precedence. `context` defaults to the
 /// current context.
-pub(super) fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Access, ClientError> {
+fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Access, ClientError> {
     let mut kubeconfig = Kubeconfig::default();
     let mut file = Path::new("");
     for next in files.iter().rev() {
@@ -284,37 +299,26 @@ pub(super) fn kubeconfigs(files: &[PathBuf], context: Option<&str>) -> Result<Ac
     if let Some(context) = context {
         kubeconfig.current_context = Some(context.to_owned());
     }
-    if let Some(cluster) = proxied(&kubeconfig) {
-        return Err(ClientError::Proxy {
-            file: file.to_owned(),
-            cluster,
-        });
-    }
-    let mut config = Config::try_from(kubeconfig).map_err(failed)?;
-    // This URL comes from `HTTPS_PROXY`, which kubesup ignores. kube would reject the URL and print its password.
-    config.proxy_url = None;
-    Ok(Access {
-        config,
-        origin: file.display().to_string(),
-        token: None,
-    })
+    let proxy = take_proxy_url(&mut kubeconfig);
+    let mut access = Access::new(Config::try_from(kubeconfig).map_err(failed)?, file);
+    access.proxy = proxy.as_deref().map(Proxy::of_kubeconfig).transpose()?;
+    Ok(access)
 }
 
-/// Returns the name of the current cluster if it has a `proxy-url`. Reads the kubeconfig directly, because kube's
-/// `Config` also picks up `HTTPS_PROXY`.
-fn proxied(kubeconfig: &Kubeconfig) -> Option<String> {
+/// Returns the `proxy-url` of the current cluster, and leaves a placeholder that no connection uses. Without one, kube
+/// would read `HTTPS_PROXY`, and fail if that variable is invalid.
+fn take_proxy_url(kubeconfig: &mut Kubeconfig) -> Option<String> {
     let current = kubeconfig.current_context.as_ref()?;
-    let context = kubeconfig
-        .contexts
-        .iter()
-        .find(|named| &named.name == current)?;
+    let mut contexts = kubeconfig.contexts.iter();
+    let context = contexts.find(|named| &named.name == current)?;
     let name = &context.context.as_ref()?.cluster;
-    let cluster = kubeconfig
-        .clusters
-        .iter()
-        .find(|named| &named.name == name)?;
-    let proxy = cluster.cluster.as_ref()?.proxy_url.as_ref()?;
-    (!proxy.is_empty()).then(|| name.clone())
+    let mut clusters = kubeconfig.clusters.iter_mut();
+    let cluster = clusters
+        .find(|named| &named.name == name)?
+        .cluster
+        .as_mut()?;
+    let url = cluster.proxy_url.replace("http://unused".to_owned());
+    url.filter(|url| !url.is_empty())
 }
 
 /// A connection to the API server, shared by all clients that are created from it.
@@ -325,6 +329,7 @@ pub struct Connection {
     token: Option<TokenReader>,
     headers: ExtraHeadersLayer,
     transport: Transport,
+    retries: u32,
     timeouts: Timeouts,
     coordinator: Arc<Coordinator>,
 }
@@ -333,54 +338,10 @@ pub struct Connection {
 ///
 /// Like kubectl, uses the system roots for an `https` server without a configured CA. Loading the roots takes about 26
 /// ms on a temporary thread. In an image without roots (`scratch`), the error suggests configuring a CA.
-pub async fn connect(access: Access, timeouts: Timeouts) -> Result<Connection, ClientError> {
-    let Access {
-        mut config,
-        origin,
-        token,
-    } = access;
-    let server = authority(&config);
-    // Fails only if a provider is already installed, and ring is the only provider in the binary.
-    #[expect(deprecated, reason = "see rustls in Cargo.toml")]
-    let _already_installed = rustls::crypto::ring::default_provider().install_default();
-    if config.cluster_url.scheme() != Some(&Scheme::HTTPS) || config.accept_invalid_certs {
-        // No roots are needed without certificate verification.
-        config.root_cert.get_or_insert_default();
-    }
-    let hint = if config.root_cert.is_none() {
-        ", or specify the cluster's CA (certificate-authority-data)"
-    } else {
-        ""
-    };
-    let tls_error = |problem: String| ClientError::Tls {
-        server: server.clone(),
-        origin: origin.clone(),
-        problem,
-        hint,
-    };
-    let tls = tls_config(&config)
-        .await
-        .map_err(|error| tls_error(error.to_string()))?;
-    let name = config
-        .tls_server_name
-        .clone()
-        .map(ServerName::try_from)
-        .transpose();
-    let name = name.map_err(|error| tls_error(format!("tls-server-name: {error}")))?;
-    let credentials = |error: kube::Error| ClientError::Credentials {
-        server: server.clone(),
-        origin: origin.clone(),
-        problem: error.to_string(),
-    };
-    Ok(Connection {
-        auth: config.auth_layer().map_err(credentials)?.map(Arc::new),
-        token,
-        headers: config.extra_headers_layer().map_err(credentials)?,
-        transport: Transport::new(tls, name, timeouts.response),
-        coordinator: Coordinator::new(timeouts.outage_backoff.clone()),
-        config,
-        timeouts,
-    })
+pub async fn connect(mut access: Access, timeouts: Timeouts) -> Result<Connection, ClientError> {
+    access.prepare_tls();
+    let tls = tls_config(&access.config).await;
+    Connection::new(access, tls, HttpVersions::All, timeouts)
 }
 
 async fn tls_config(config: &Config) -> Result<ClientConfig, kube::Error> {
@@ -409,6 +370,53 @@ fn authority(config: &Config) -> String {
 }
 
 impl Connection {
+    fn new(
+        access: Access,
+        tls: Result<ClientConfig, kube::Error>,
+        versions: HttpVersions,
+        timeouts: Timeouts,
+    ) -> Result<Connection, ClientError> {
+        let Access {
+            config,
+            origin,
+            token,
+            proxy,
+            retries,
+        } = access;
+        let server = authority(&config);
+        let hint = if config.root_cert.is_none() {
+            ", or specify the cluster's CA (certificate-authority-data)"
+        } else {
+            ""
+        };
+        let tls_error = |problem: String| ClientError::Tls {
+            server: server.clone(),
+            origin: origin.clone(),
+            problem,
+            hint,
+        };
+        let tls = tls.map_err(|error| tls_error(error.to_string()))?;
+        let name = config.tls_server_name.clone().map(ServerName::try_from);
+        let name = name
+            .transpose()
+            .map_err(|error| tls_error(format!("tls-server-name: {error}")))?;
+        let credentials = |error: kube::Error| ClientError::Credentials {
+            server: server.clone(),
+            origin: origin.clone(),
+            problem: error.to_string(),
+        };
+        Ok(Connection {
+            auth: config.auth_layer().map_err(credentials)?.map(Arc::new),
+            token,
+            headers: config.extra_headers_layer().map_err(credentials)?,
+            transport: Transport::new(tls, name, proxy, versions, timeouts.response),
+            retries,
+            coordinator: Coordinator::new(timeouts.outage_backoff.clone()),
+            config,
+            timeouts,
+        })
+    }
+
     /// Returns the `host:port` of the API server, for messages.
     pub fn server(&self) -> String {
         authority(&self.config)
@@ -424,9 +432,10 @@ impl Connection {
         &self.coordinator
     }
 
-    /// Returns a client that uses this connection.
+    /// Returns a client that uses this connection. Only the client of a command repeats a request after `Retry-After`.
     pub fn client(&self) -> Client {
-        self.client_with(Transport::send)
+        let retries = self.retries;
+        self.client_with(move |transport, request| retry_after::send(transport, request, retries))
     }
 
     /// Returns a client that opens its own connection, and closes it when the client is dropped.
@@ -565,12 +574,23 @@ mod tests {
     }
 
     #[test]
-    fn rejects_proxy_url() {
-        let (_directory, file) = write(&format!(
-            "{CONTEXT} clusters: [{{name: c, cluster: {{server: 'https://h', proxy-url: 'http://p'}}}}]}}"
-        ));
-        let error = kubeconfig(&file).unwrap_err().to_string();
-        assert!(error.contains("cluster c has a proxy-url"), "{error}");
+    fn proxy_url_takes_precedence_over_variables() {
+        let environment = [("HTTPS_PROXY", "q"), ("NO_PROXY", "exempt")];
+        let environment = environment
+            .map(|(name, value)| (name.into(), value.into()))
+            .into();
+        for (server, url, expected) in [
+            ("exempt", "http://p", Some("http://p:80 from proxy-url")),
+            ("other", "http://p", Some("http://p:80 from proxy-url")),
+            ("other", "", Some("http://q:80 from HTTPS_PROXY")),
+            ("exempt", "", None),
+        ] {
+            let (_directory, file) = write(&format!(
+                "{CONTEXT} clusters: [{{name: c, cluster: {{server: 'https://{server}', proxy-url: '{url}'}}}}]}}"
+            ));
+            let access = user_kubeconfigs(&[file], None, &environment).unwrap();
+            assert_eq!(access.proxy.map(|it| it.to_string()).as_deref(), expected);
+        }
     }
 
     #[tokio::test]

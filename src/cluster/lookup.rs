@@ -50,10 +50,11 @@ pub async fn objects(
     if files.is_empty() {
         return Err(LookupError::NoKubeconfig);
     }
+    let environment = environment.clone();
     let lookup = move || {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         runtime.enable_all().build()?.block_on(async {
-            let mut access = client::kubeconfigs(&files, None)?;
+            let mut access = client::user_kubeconfigs(&files, None, &environment)?;
             access.forbid_prompts();
             Ok(read(access.plain()?, &wanted).await)
         })

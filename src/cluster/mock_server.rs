@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::client::{Connection, connect, kubeconfig};
+use super::client::{Access, Connection, connect, kubeconfig};
 use super::timeouts::Timeouts;
 
 /// The timeout for any wait in a test.
@@ -58,6 +58,16 @@ impl Server {
     }
 
     pub(super) async fn connect(&self, timeouts: Timeouts) -> Connection {
+        connect(self.access(), timeouts).await.unwrap()
+    }
+
+    /// Connects as a command does.
+    pub(super) async fn connect_command(&self) -> Connection {
+        let access = self.access().for_command();
+        connect(access, Timeouts::default()).await.unwrap()
+    }
+
+    fn access(&self) -> Access {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("kubeconfig");
         let text = format!(
@@ -66,7 +76,7 @@ impl Server {
             self.address
         );
         std::fs::write(&file, text).unwrap();
-        connect(kubeconfig(&file).unwrap(), timeouts).await.unwrap()
+        kubeconfig(&file).unwrap()
     }
 
     /// Returns the next request.

@@ -20,11 +20,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::backoff::Backoff;
-
-/// The longest `Retry-After` that kubesup honors, so that a proxy cannot suspend the watches for hours.
-///
-/// The API server requests up to 32 s.
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
+use super::timeouts::MAX_RETRY_AFTER;
 
 /// The part of the system that a failure concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,11 +19,12 @@ use kube::{Api, Client};
 use kubesup_rollout::WorkloadRef;
 use kubesup_settings::Key;
 use tokio::io::{AsyncReadExt as _, DuplexStream};
-use tokio::time::timeout;
 
 use super::access::{self, AccessError};
 use super::client::{self, Access, ClientError};
 use super::identity;
+use super::paging::for_each_page;
+use super::retry_after::timeout;
 use super::status::lacks_permission;
 use super::workload::{Workloads, runs_kubesup};
 
@@ -141,12 +142,13 @@ fn resolve_target(
     }
     let (access, local_target) = if files.is_empty() {
         let access = client::in_cluster(environment, service_account)?;
-        (access, identity::Files::read(service_account).namespace)
-    } else {
         (
-            client::kubeconfigs(files, options.context.as_deref())?,
-            None,
+            access.for_command(),
+            identity::Files::read(service_account).namespace,
         )
+    } else {
+        let context = options.context.as_deref();
+        (client::user_kubeconfigs(files, context, environment)?, None)
     };
     let namespace = options.namespace.clone().or(local_target);
     let namespace = namespace.unwrap_or_else(|| access.namespace().to_owned());
@@ -247,9 +249,11 @@ impl Cluster {
     }
 
     async fn selected(&self, labels: &str) -> Result<Vec<Pod>, AccessError> {
-        let api: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
-        let selected = ListParams::default().labels(labels);
-        Ok(access::with_timeout(api.list(&selected)).await?.items)
+        let api = &Api::<Pod>::namespaced(self.client.clone(), &self.namespace);
+        let list = |page| async move { access::with_timeout(api.list(&page)).await };
+        let (selected, mut pods) = (ListParams::default().labels(labels), Vec::new());
+        for_each_page(selected, list, |page| pods.extend(page)).await?;
+        Ok(pods)
     }
 
     /// Returns the last lines of a container's log, if the caller has `get` on `pods/log`.

@@ -33,6 +33,8 @@ pub use self::restore::{LiveConfigMaps, RestoreError};
 use super::access::{AccessError, Object, classify_error};
 use super::client::Connection;
 use super::freshness::Freshness;
+use super::paging::for_each_page;
+use super::retry_after;
 use super::sanitize::sanitize;
 use super::status::lacks_permission;
 use super::timeouts::CALL;
@@ -204,26 +206,26 @@ impl GroupRollout {
 
     /// Reads the members from the EndpointSlices of the peer Service.
     pub async fn read_peers(&self) -> Result<Vec<Peer>, RolloutError> {
-        let api = self.api::<EndpointSlice>();
+        let (api, mut slices) = (&self.api::<EndpointSlice>(), Vec::new());
         let (selected, operation) = self.slices_query();
-        let list = call(&operation, ENDPOINT_SLICES.grant(&[]), api.list(&selected)).await?;
-        Ok(kubesup_state::peers(&list.items, &self.service))
+        let operation = &operation;
+        let list = |page| async move {
+            call(operation, ENDPOINT_SLICES.grant(&[]), api.list(&page)).await
+        };
+        for_each_page(selected, list, |page| slices.extend(page)).await?;
+        Ok(kubesup_state::peers(&slices, &self.service))
     }
 
     /// Reads the Pods with these labels, and adds the number of restarts to each peer.
     pub async fn add_restarts(&self, peers: &mut [Peer], labels: &str) -> Result<(), RolloutError> {
-        let (api, mut restarts) = (self.api::<Pod>(), BTreeMap::new());
-        let operation = format!("list the Pods in {}", self.namespace);
-        let mut selected = ListParams::default().labels(labels).limit(PODS_PER_PAGE);
-        loop {
-            let page = call(&operation, PODS.grant(&[]), api.list(&selected)).await?;
-            let counts = (page.items.iter()).map(|it| (it.name_any(), pod::restarts(it)));
-            restarts.extend(counts);
-            selected.continue_token = page.metadata.continue_.filter(|it| !it.is_empty());
-            if selected.continue_token.is_none() {
-                break;
-            }
-        }
+        let (api, mut restarts) = (&self.api::<Pod>(), BTreeMap::new());
+        let operation = &format!("list the Pods in {}", self.namespace);
+        let selected = ListParams::default().labels(labels).limit(PODS_PER_PAGE);
+        let list = |page| async move { call(operation, PODS.grant(&[]), api.list(&page)).await };
+        for_each_page(selected, list, |pods| {
+            restarts.extend(pods.iter().map(|it| (it.name_any(), pod::restarts(it))));
+        })
+        .await?;
         for peer in peers {
             peer.restarts = restarts.get(&peer.name).copied();
         }
@@ -311,14 +313,14 @@ impl GroupRollout {
         let GroupRollout {
             namespace, name, ..
         } = self;
-        RolloutError {
-            kind: ErrorKind::Missing,
-            message: format!(
+        RolloutError::new(
+            ErrorKind::Missing,
+            format!(
                 "cannot find the rollout state: {} does not exist; apply the output of kubesup rbac, or run \
                  kubectl create configmap -n {namespace} {name}",
                 self.object()
             ),
-        }
+        )
     }
 }
 
@@ -335,13 +337,13 @@ async fn revision_of(objects: Vec<ConfigMap>) -> Result<ConfigMapRevision, Rollo
 
 /// Returns the error for a successful response that does not show the requested object or change.
 fn unconfirmed(operation: &str) -> RolloutError {
-    RolloutError {
-        kind: ErrorKind::Unknown,
-        message: format!(
+    RolloutError::new(
+        ErrorKind::Unknown,
+        format!(
             "cannot {operation}: the response does not match the request; check the API server, its admission \
              webhooks and any proxies in front of it"
         ),
-    }
+    )
 }
 
 /// Hashes, encodes or parses objects on another thread, because the duration depends on their size.
@@ -349,46 +351,47 @@ async fn compute<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, RolloutError> {
     let result = Blocking::spawn_or_run("rollout", work).wait().await;
-    result.and_then(Result::ok).ok_or_else(|| RolloutError {
-        kind: ErrorKind::Unknown,
-        message: "internal error: processing a rollout request panicked; please report this bug"
-            .to_owned(),
-    })
+    let message = "internal error: processing a rollout request panicked; please report this bug";
+    (result.and_then(Result::ok)).ok_or_else(|| RolloutError::new(ErrorKind::Unknown, message))
 }
 
-/// Sends a request with a timeout. `grant` is the fix for a missing permission.
+/// Sends a request with a timeout for each attempt. `grant` is the fix for a missing permission.
 pub(super) async fn call<T>(
     operation: &str,
     grant: String,
     request: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, RolloutError> {
-    let (code, error) = match tokio::time::timeout(CALL, request).await {
+    let failed =
+        |kind, cause: &str| RolloutError::new(kind, format!("cannot {operation}: {cause}"));
+    let error = match retry_after::timeout(CALL, request).await {
         Ok(Ok(response)) => return Ok(response),
         Ok(Err(kube::Error::Api(status))) if lacks_permission(&status) => {
-            return Err(RolloutError {
-                kind: ErrorKind::Rejected,
-                message: format!("cannot {operation}: 403 forbidden; {grant}"),
-            });
+            return Err(failed(
+                ErrorKind::Rejected,
+                &format!("403 forbidden; {grant}"),
+            ));
         }
-        Ok(Err(kube::Error::Api(status))) => {
-            (Some(status.code), classify_error(&kube::Error::Api(status)))
+        Ok(Err(error)) => error,
+        Err(_elapsed) => {
+            let cause = AccessError::Unreachable(format!("no response within {CALL:?}"));
+            return Err(failed(ErrorKind::Unknown, &cause.to_string()));
         }
-        Ok(Err(error)) => (None, classify_error(&error)),
-        Err(_elapsed) => (
-            None,
-            AccessError::Unreachable(format!("no response within {CALL:?}")),
-        ),
     };
-    let kind = match (code, &error) {
-        (Some(404), _) => ErrorKind::Missing,
-        (Some(409), _) => ErrorKind::Conflict,
-        (Some(400 | 401 | 403 | 405 | 413 | 422), _)
-        | (_, AccessError::Credentials(_) | AccessError::Untrusted(_)) => ErrorKind::Rejected,
+    let cause = classify_error(&error);
+    let kind = match (&error, &cause) {
+        (kube::Error::Api(status), _) => match status.code {
+            404 => ErrorKind::Missing,
+            409 => ErrorKind::Conflict,
+            400 | 401 | 403 | 405 | 413 | 422 => ErrorKind::Rejected,
+            _ => ErrorKind::Unknown,
+        },
+        (_, AccessError::Credentials(_) | AccessError::Untrusted(_)) => ErrorKind::Rejected,
+        (_, AccessError::Proxy(error)) if error.is_permanent() => ErrorKind::Rejected,
         _ => ErrorKind::Unknown,
     };
     Err(RolloutError {
-        kind,
-        message: format!("cannot {operation}: {}", sanitize(&error.to_string())),
+        retry_after: retry_after::of_error(&error),
+        ..failed(kind, &sanitize(&cause.to_string()))
     })
 }
 
@@ -415,6 +418,53 @@ mod tests {
             server.call().await.reject(504).await;
         });
         assert_eq!(written.unwrap_err().kind, ErrorKind::Unknown);
+    }
+
+    #[tokio::test]
+    async fn throttled_patch_reports_delay() {
+        let server = Server::start().await;
+        let client = server.connect(short_timeouts()).await.client();
+        let rollout = GroupRollout::new(client, "shop", "demo", "default");
+        let patch = Patch::new("7", &RolloutState::default(), RolloutState::new(None));
+        let (written, ()) = tokio::join!(rollout.patch(&patch), async {
+            let response = "HTTP/1.1 429 X\r\nRetry-After: 8\r\nContent-Length: 0\r\n\r\n";
+            server.call().await.raw(response).await;
+        });
+        let error = written.unwrap_err();
+        assert_eq!(
+            (error.kind, error.retry_after.as_secs()),
+            (ErrorKind::Unknown, 8)
+        );
+    }
+
+    #[tokio::test]
+    async fn peers_come_from_every_page() {
+        let server = Server::start().await;
+        let client = server.connect(short_timeouts()).await.client();
+        let rollout = GroupRollout::new(client, "shop", "demo", "default");
+        let page = |pod: &str, next: &str| {
+            let endpoint = json!({"addresses": ["10.0.0.1"], "targetRef": {"kind": "Pod", "name": pod, "uid": pod}});
+            let metadata = json!({"name": pod, "labels": {SERVICE_LABEL: "demo"}});
+            let slice =
+                json!({"metadata": metadata, "addressType": "IPv4", "endpoints": [endpoint]});
+            json!({"metadata": {"continue": next}, "items": [slice]})
+        };
+        let empty = json!({"metadata": {"continue": "third"}, "items": []});
+        let (peers, ()) = tokio::join!(rollout.read_peers(), async {
+            for (token, page) in [
+                (None, page("a", "second")),
+                (Some("second"), empty),
+                (Some("third"), page("b", "")),
+            ] {
+                let call = server.list("endpointslices").await;
+                assert_eq!(call.parameter("continue"), token);
+                assert_eq!(call.parameter("limit"), Some("500"));
+                call.object(&page).await;
+            }
+        });
+        let mut names: Vec<_> = peers.unwrap().into_iter().map(|it| it.name).collect();
+        names.sort();
+        assert_eq!(names, ["a", "b"]);
     }
 
     #[tokio::test]

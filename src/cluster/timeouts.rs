@@ -15,6 +15,11 @@ const RESPONSE: Duration = Duration::from_secs(30);
 /// A user is waiting, or a later write supersedes this one.
 pub(super) const CALL: Duration = Duration::from_secs(10);
 
+/// The longest `Retry-After` that kubesup honors, so that a proxy cannot suspend a watch or a rollout for hours.
+///
+/// The API server requests up to 32 s.
+pub(super) const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
+
 /// Timeout for receiving one page of a list. Matches the API server's own request timeout.
 const LIST: Duration = Duration::from_secs(60);
 

@@ -20,6 +20,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tower::BoxError;
 
+use super::proxy::{Proxy, connector};
 use super::resolver::Resolver;
 
 /// Timeout for a TCP connection to the API server, excluding the TLS handshake.
@@ -52,7 +53,15 @@ pub(super) struct ResponseTimeout {
     pub(super) after: Duration,
 }
 
-type Connector = HttpsConnector<HttpConnector<Resolver>>;
+type Connector = HttpsConnector<connector::Connector>;
+
+/// The versions of HTTP that a transport offers.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum HttpVersions {
+    All,
+    /// Only HTTP/1.1 can upgrade a connection, as port forwarding does.
+    Http1,
+}
 
 /// The HTTP transport to the API server. Clones share the connections.
 #[derive(Debug, Clone)]
@@ -68,6 +77,8 @@ impl Transport {
     pub(super) fn new(
         tls: ClientConfig,
         server_name: Option<ServerName<'static>>,
+        proxy: Option<Proxy>,
+        versions: HttpVersions,
         response_timeout: Duration,
     ) -> Transport {
         let mut tcp = HttpConnector::new_with_resolver(Resolver);
@@ -79,6 +90,7 @@ impl Transport {
         tcp.set_keepalive_retries(Some(PROBES));
         #[cfg(target_os = "linux")]
         tcp.set_tcp_user_timeout(Some(UNACKNOWLEDGED));
+        let stream = connector::Connector::new(tcp, tls.clone(), proxy);
 
         let mut https = HttpsConnectorBuilder::new()
             .with_tls_config(tls)
@@ -86,7 +98,10 @@ impl Transport {
         if let Some(name) = server_name {
             https = https.with_server_name_resolver(FixedServerNameResolver::new(name));
         }
-        let connector = https.enable_all_versions().wrap_connector(tcp);
+        let connector = match versions {
+            HttpVersions::All => https.enable_all_versions().wrap_connector(stream),
+            HttpVersions::Http1 => https.enable_http1().wrap_connector(stream),
+        };
         Transport::with_connector(connector, response_timeout)
     }
 

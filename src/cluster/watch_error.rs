@@ -10,6 +10,7 @@ use kube::core::Status;
 use kube::runtime::watcher;
 use kubesup_state::{Selector, WatchError, WatchErrorKind};
 
+use super::proxy::connector::ProxyError;
 use super::resolver::LookupError;
 use super::sanitize::sanitize;
 use super::transport::ResponseTimeout;
@@ -204,6 +205,9 @@ fn explain_io(server: &str, error: &kube::Error) -> String {
     let mut deepest = String::new();
     for error in chain(error) {
         deepest = sanitize(&error.to_string());
+        if error.is::<ProxyError>() {
+            return format!("{deepest} ({RETRYING})");
+        }
         if error.is::<LookupError>() {
             return format!("cannot resolve {server}: {deepest}; check the hostname and DNS");
         }

@@ -6,7 +6,7 @@ mod tests;
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Container, Pod};
-use kube::api::ListParams;
+use kube::api::{ListParams, ObjectList};
 use kube::{Api, Client};
 use kubesup_rollout::{ErrorKind, Owner, RolloutError, WorkloadKind, WorkloadRef};
 use kubesup_settings::keys::ANNOTATION_PREFIX;
@@ -20,6 +20,7 @@ pub use convert::{PodCounts, WorkloadObject};
 use super::access::{Object, with_timeout};
 use super::client::Connection;
 use super::freshness::Freshness;
+use super::paging::for_each_page;
 use super::rollout::call;
 use super::sanitize::sanitize;
 use super::watch::watch_one;
@@ -80,13 +81,12 @@ impl Workloads {
             WorkloadKind::StatefulSet,
             WorkloadKind::DaemonSet,
         ] {
-            match with_timeout(self.list(kind, &ListParams::default())).await {
-                Ok(objects) => {
-                    let groups = objects.iter().filter(|object| uses_kubesup(&object.pod));
-                    names.extend(groups.map(|object| argument(&object.workload.reference)));
-                }
-                Err(_forbidden_or_unreachable) => is_complete = false,
-            }
+            let list = |page| async move { with_timeout(self.list(kind, &page)).await };
+            let listing = for_each_page(ListParams::default(), list, |objects| {
+                let groups = objects.iter().filter(|object| uses_kubesup(&object.pod));
+                names.extend(groups.map(|object| argument(&object.workload.reference)));
+            });
+            is_complete &= listing.await.is_ok();
         }
         if names.is_empty() && is_complete {
             return format!("no workload in namespace {namespace} uses kubesup");
@@ -189,7 +189,7 @@ impl Workloads {
         &self,
         kind: WorkloadKind,
         parameters: &ListParams,
-    ) -> kube::Result<Vec<WorkloadObject>> {
+    ) -> kube::Result<ObjectList<WorkloadObject>> {
         match kind {
             WorkloadKind::Deployment => self.list_as::<Deployment>(parameters).await,
             WorkloadKind::StatefulSet => self.list_as::<StatefulSet>(parameters).await,
@@ -200,10 +200,14 @@ impl Workloads {
     async fn list_as<K: Object + Into<WorkloadObject>>(
         &self,
         parameters: &ListParams,
-    ) -> kube::Result<Vec<WorkloadObject>> {
+    ) -> kube::Result<ObjectList<WorkloadObject>> {
         let api: Api<K> = Api::namespaced(self.client.clone(), &self.namespace);
         let list = api.list(parameters).await?;
-        Ok(list.into_iter().map(Into::into).collect())
+        Ok(ObjectList {
+            types: list.types,
+            metadata: list.metadata,
+            items: list.items.into_iter().map(Into::into).collect(),
+        })
     }
 
     /// Describes a workload, as in `Deployment shop/web`.

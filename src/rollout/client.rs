@@ -97,6 +97,8 @@ pub struct Client {
     in_flight: Option<InFlight>,
     /// The end of the delay for this member's rank.
     due: Option<Duration>,
+    /// The end of the delay that the API server has requested. A new version does not end it.
+    resume_at: Duration,
     /// The error of the last request.
     error: Option<RolloutError>,
 }
@@ -152,7 +154,12 @@ impl Client {
 
     pub fn deadlines(&self) -> impl Iterator<Item = Duration> {
         let deadlines = [self.due, self.version.backoff, self.version.reads.expiry];
-        deadlines.into_iter().flatten()
+        deadlines.into_iter().flatten().chain([self.resume_at])
+    }
+
+    /// Delays all of the member's requests, including those for its report, as the failed request's response asks.
+    pub fn defer(&mut self, error: &RolloutError, now: Duration) {
+        self.resume_at = now + error.retry_after;
     }
 
     pub fn observe(&mut self, update: RolloutWatchUpdate) {
@@ -232,7 +239,7 @@ impl Client {
 
     /// Forgets old reads, and returns whether a request can be sent.
     pub fn prepare(&mut self, now: Duration) -> bool {
-        if self.in_flight.is_some() || self.watch != Watch::Live {
+        if self.in_flight.is_some() || self.watch != Watch::Live || now < self.resume_at {
             return false;
         }
         if self.version.reads.expiry.is_some_and(|at| at <= now) {

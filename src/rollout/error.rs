@@ -1,5 +1,7 @@
 //! Defines the errors of requests for the rollout state.
 
+use std::time::Duration;
+
 /// A failed request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -8,6 +10,8 @@ pub struct RolloutError {
     pub kind: ErrorKind,
     /// One printable line with the operation, the object, the cause and the fix.
     pub message: String,
+    /// How long the API server has asked the client to wait before its next request, or zero.
+    pub retry_after: Duration,
 }
 
 impl RolloutError {
@@ -16,6 +20,7 @@ impl RolloutError {
         RolloutError {
             kind,
             message: message.into(),
+            retry_after: Duration::ZERO,
         }
     }
 }

@@ -201,6 +201,9 @@ impl Member {
     /// Processes an input at the time `now` on a monotonic clock.
     pub fn step(&mut self, input: Input, now: Duration) -> Vec<Output> {
         let was_held = self.held_target().is_some();
+        if let Input::Response(Err(error)) = &input {
+            self.client.defer(error, now);
+        }
         let mut events = self.record(input, now);
         self.refresh_view(now);
         events.extend(self.follow_replay(now));

@@ -15,7 +15,7 @@ use crate::support::package::{TestDir, demo_package};
 const TOKEN: (&str, &str) = ("HAB_SUP_GATEWAY_AUTH_TOKEN", "s3cret");
 
 /// Starts a supervisor. The returned directory must outlive the supervisor.
-fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, TestDir) {
+pub(super) fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, TestDir) {
     let dir = demo_package();
     dir.write(
         "demo.yaml",
@@ -36,7 +36,7 @@ fn supervisor(greeting: &str, token: Option<&str>) -> (Kubesup, TestDir) {
     (kubesup, dir)
 }
 
-fn pod(name: &'static str, supervisor: Option<&(Kubesup, TestDir)>) -> ForwardedPod {
+pub(super) fn pod(name: &'static str, supervisor: Option<&(Kubesup, TestDir)>) -> ForwardedPod {
     ForwardedPod {
         name,
         phase: "Running",
@@ -174,6 +174,68 @@ fn group_history_escapes_terminal_controls() {
         !history.stdout.contains(['\u{1b}', '\u{7}']),
         "{history:#?}"
     );
+}
+
+/// Runs a command against a server that sends these responses in order. Also returns the line of each request.
+fn run_with_responses(args: &[&str], responses: &[(&str, Value)]) -> (Outcome, Vec<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let (dir, address) = (TestDir::new(), listener.local_addr().expect("an address"));
+    dir.write(
+        "kubeconfig",
+        &format!(
+            "{{current-context: a, contexts: [{{name: a, context: {{cluster: a}}}}], \
+             clusters: [{{name: a, cluster: {{server: 'http://{address}'}}}}]}}"
+        ),
+    );
+    let format = |(head, body): &(&str, Value)| {
+        format!("HTTP/1.1 {head}\r\nConnection: close\r\n\r\n{body}")
+    };
+    let responses: Vec<String> = responses.iter().map(format).collect();
+    let (sender, requests) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        for response in responses {
+            let (mut stream, _) = listener.accept().expect("a connection");
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let mut head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            sender.send(head.remove(0)).expect("a receiver");
+            stream.write_all(response.as_bytes()).expect("a response");
+        }
+    });
+    let kubeconfig = dir.path().join("kubeconfig").display().to_string();
+    let outcome = command(args, &[("KUBECONFIG", &kubeconfig)]);
+    (outcome, requests.try_iter().collect())
+}
+
+#[test]
+fn status_lists_pods_in_pages_and_repeats_throttled_page() {
+    let page = |pod: &str, next: &str| {
+        let pod = json!({"metadata": {"name": pod}, "status": {"phase": "Pending"}});
+        (
+            "200 OK",
+            json!({"metadata": {"continue": next}, "items": [pod]}),
+        )
+    };
+    let throttled = ("429 No\r\nRetry-After: 1", json!("later"));
+    let responses = [page("demo-0", "second"), throttled, page("demo-1", "")];
+    let (outcome, requests) = run_with_responses(&["status", "-l", "app=demo"], &responses);
+    for pod in ["demo-0", "demo-1"] {
+        assert!(row(&outcome, pod).contains("unknown"), "{outcome:#?}");
+    }
+    assert!(requests[0].contains("limit=500"), "{requests:?}");
+    assert!(requests[1].contains("continue=second"), "{requests:?}");
+    assert_eq!(requests[1], requests[2]);
+}
+
+#[test]
+fn rollout_command_retries_only_with_retry_after() {
+    let responses = [
+        ("500 No\r\nRetry-After: 0", json!("first")),
+        ("503 No", json!("second")),
+        ("503 No", json!("third")),
+    ];
+    let (outcome, _) = run_with_responses(&["rollout", "retry", "--service=demo"], &responses);
+    assert_eq!(outcome.code, Some(2), "{outcome:#?}");
+    assert!(outcome.log.contains("503 \"second\""), "{outcome:#?}");
 }
 
 #[test]

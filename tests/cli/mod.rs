@@ -11,5 +11,6 @@ mod live;
 mod local_mode;
 mod mistakes;
 mod piped;
+mod proxy;
 mod rbac;
 mod settings;

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{ErrorKind, FIELD_MANAGER, GroupRollout, RolloutError, call, compute, unconfirmed};
+use crate::paging::for_each_page;
 use crate::sanitize::sanitize;
 use crate::workload::Workloads;
 
@@ -36,10 +37,9 @@ impl GroupRollout {
         let service = self.service.clone();
         compute(move || {
             let shards = shards.iter().flatten().map(RawShard::parse);
-            let slices: ObjectList<EndpointSlice> = slices.parse()?;
             Ok(Survey {
                 shards: shards.collect::<Result<_, _>>()?,
-                peers: kubesup_state::peers_with_long_ids(&slices.items, &service),
+                peers: kubesup_state::peers_with_long_ids(&slices, &service),
                 workload,
             })
         })
@@ -116,11 +116,19 @@ impl GroupRollout {
         }
     }
 
-    async fn fetch_slices(&self) -> Result<Body, RolloutError> {
+    async fn fetch_slices(&self) -> Result<Vec<EndpointSlice>, RolloutError> {
         let (selected, operation) = self.slices_query();
-        let request = self.requests::<EndpointSlice>().list(&selected);
-        self.fetch(operation, ENDPOINT_SLICES.grant(&[]), request)
-            .await
+        let list = |page| {
+            let request = self.requests::<EndpointSlice>().list(&page);
+            let response = self.fetch(operation.clone(), ENDPOINT_SLICES.grant(&[]), request);
+            async move {
+                let body = response.await?;
+                compute(move || body.parse::<ObjectList<EndpointSlice>>()).await?
+            }
+        };
+        let mut slices = Vec::new();
+        for_each_page(selected, list, |page| slices.extend(page)).await?;
+        Ok(slices)
     }
 
     async fn fetch(

@@ -13,7 +13,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use http::header::RETRY_AFTER;
 use http::{Request, Response, Version};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -26,6 +25,7 @@ use tower::BoxError;
 
 use crate::client::Connection;
 use crate::freshness::Recorder;
+use crate::retry_after;
 use crate::transport::Transport;
 
 /// The part of the requested duration that a complete watch lasts, which allows for a faster clock on the server.
@@ -99,10 +99,7 @@ impl Session {
         }
         let response = transport.send(request).await?;
         if !response.status().is_success() {
-            // The API server sends a number of seconds, never a date.
-            let header = response.headers().get(RETRY_AFTER);
-            let seconds = header.and_then(|header| header.to_str().ok()?.parse().ok());
-            self.history().retry_after = Duration::from_secs(seconds.unwrap_or_default());
+            self.history().retry_after = retry_after::of_response(&response).unwrap_or_default();
             return Ok(response.map(|body| Box::new(body.map_err(BoxError::from)) as _));
         }
         self.check_connection(&response)?;

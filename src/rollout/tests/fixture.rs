@@ -84,6 +84,8 @@ pub struct Fixture {
     version: u64,
     is_state_missing: bool,
     rejects_writes: bool,
+    /// The `Retry-After` with which the next write fails.
+    throttle: Option<Duration>,
 }
 
 /// Returns a workload with three Pods of the template `OLD`.
@@ -197,6 +199,7 @@ pub fn new_pod() -> Fixture {
         version: 0,
         is_state_missing: false,
         rejects_writes: false,
+        throttle: None,
     };
     fixture.unready(ME).joins(PEER).joins(THIRD)
 }
@@ -536,6 +539,11 @@ impl Fixture {
         this.input(update)
     }
 
+    pub fn next_write_is_throttled(mut self, retry_after: Duration) -> Self {
+        self.throttle = Some(retry_after);
+        self
+    }
+
     pub fn writes_are_forbidden(mut self) -> Self {
         self.rejects_writes = true;
         self
@@ -621,6 +629,13 @@ impl Fixture {
         Ok(match request {
             Request::Write(_) if self.rejects_writes => {
                 return Err(RolloutError::new(ErrorKind::Rejected, "forbidden"));
+            }
+            Request::Write(_) if let Some(retry_after) = self.throttle.take() => {
+                let error = RolloutError::new(ErrorKind::Unknown, "too many requests");
+                return Err(RolloutError {
+                    retry_after,
+                    ..error
+                });
             }
             Request::Write(patch) => {
                 let metadata = &patch.to_json()["metadata"];

@@ -98,6 +98,24 @@ fn wait_for_slot_times_out_without_state() {
     }
 }
 
+/// A member sends no request during the delay that the API server asks for.
+#[test]
+fn write_waits_for_retry_after() {
+    let throttled = |seconds| {
+        working()
+            .next_write_is_throttled(secs(seconds))
+            .wants_restart()
+    };
+    table! { |pod| pod.time_until(|it| it.slot().is_some());
+        "the response has no delay": throttled(0) => After(secs(1));
+        "it has one": throttled(20) => After(secs(20));
+        "the state changes meanwhile": throttled(20).wait(secs(5)).joins("web-3") => After(secs(15));
+    }
+    table! { takes(A);
+        "a rollback does not wait": follower().works().next_write_is_throttled(secs(20)).fails(Exit) => Immediately;
+    }
+}
+
 /// Only the time without a usable state counts, however long the member has waited before.
 #[test]
 fn short_outage_releases_nothing() {
