@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -18,12 +18,12 @@ use tokio_rustls::TlsAcceptor;
 
 use super::group::{pod, supervisor};
 use crate::support::api_server::{ApiServer, User};
-use crate::support::block_on;
 use crate::support::forwarding::PortForwardServer;
 use crate::support::kubesup::{Outcome, command};
 use crate::support::namespace::Namespace;
 use crate::support::package::TestDir;
 use crate::support::port::Port;
+use crate::support::{account, block_on};
 
 /// The credentials that the proxy requires, and their form in a URL.
 const CREDENTIALS: (&str, &str) = ("me:s3c@ret", "me:s3c%40ret");
@@ -249,6 +249,30 @@ fn supervisor_uses_only_proxy_url() {
         builder.env("HTTPS_PROXY", &proxy.url).start().wait_ready();
         assert_eq!(proxy.take_hosts(), hosts);
     }
+}
+
+#[test]
+#[ignore = "needs an API server and root: run make test-system"]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the command is a child of the test, not of kubesup"
+)]
+fn command_with_service_account_ignores_variables() {
+    let (namespace, dir) = (Namespace::new(ApiServer::shared()), TestDir::new());
+    account::make(&namespace);
+    let spec = json!({"serviceAccountName": account::ACCOUNT, "containers": [{"name": "demo", "image": "demo"}]});
+    namespace.put::<Pod>(json!({"metadata": {"name": "job"}, "spec": spec}));
+    let proxy = Proxy::start("http");
+    let mut kubesup = account::in_pod(&namespace, "job", &dir).subcommand();
+    kubesup.args(["rollout", "status", "--service=demo"]);
+    kubesup.envs([
+        ("KUBERNETES_SERVICE_HOST", REMOTE),
+        ("HTTPS_PROXY", &proxy.url),
+    ]);
+    let log = String::from_utf8(kubesup.output().expect("kubesup").stderr).expect("text");
+    // The API server has responded, although its certificate lacks this address.
+    assert!(log.contains("cannot verify the API server"), "{log}");
+    assert!(proxy.take_hosts().is_empty());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests the rollout requests and `kubesup rollout` against a real API server, with prepared states.
 
 mod commands;
+mod document;
 mod large_group;
 mod shards;
 mod wait_result;

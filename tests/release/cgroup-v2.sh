@@ -131,7 +131,7 @@ test_workers() {
   done
   [ $status = 1 ] && grep -E '^The likely cause is the memory of [0-9]+ old worker processes' output ||
     fail "the message does not name the old workers: $(cat output)"
-  ! grep 'Fix or revert' output || fail "the message blames the ConfigMap"
+  ! grep 'Fix .*the ConfigMap' output || fail "the message blames the ConfigMap"
   await "the Pod serves the previous edit" 120 "all_serve Edit-$((edit - 1))"
   expect 0 "kubesup rollout retry deployment/web && kubesup rollout status deployment/web --wait"
   all_serve "Edit-$edit" || fail "the retry has not applied the edit"

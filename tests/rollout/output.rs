@@ -169,13 +169,20 @@ fn failure_starts_with_program_error_only_for_permitted_caller() {
             lines[0].starts_with(&format!("[{pod}] ")) && lines[0].contains(error),
             "{outcome:?}"
         );
+        let (latest, namespace) = (&group.latest, &group.namespace.name);
+        let workload = format!("deployment/demo -n {namespace}");
         assert_eq!(
             lines[3..],
             [
                 "Changed: a.toml (greeting) in ConfigMap demo-config.",
                 "All 2 Pods run the previous configuration, and new Pods start with it.",
-                "Fix or revert the ConfigMap.",
-                "If the cause was temporary, run kubesup rollout retry deployment/demo to try the edit again.",
+                &format!(
+                    "To see the edit, run kubesup rollout history {workload} --revision {latest}."
+                ),
+                &format!("Fix the ConfigMap, or revert it with kubesup rollout undo {workload}."),
+                &format!(
+                    "If the cause was temporary, run kubesup rollout retry {workload} to try the edit again."
+                ),
             ]
         );
         assert!(!outcome.log.contains("<hidden"), "{outcome:?}");
@@ -196,6 +203,8 @@ fn failure_starts_with_program_error_only_for_permitted_caller() {
             let documented = "nginx: [emerg] unknown directive \"sever\"";
             let message = lines
                 .join("\n")
+                .replace(&workload, "deployment/demo")
+                .replace(latest, "9c2e51d07b6f")
                 .replace(pod, "demo-1")
                 .replace(error, documented);
             assert!(PAGE.contains(&message), "commands.md lacks:\n{message}");
@@ -240,6 +249,7 @@ fn pipeline_gets_no_output_of_pod_with_secret() {
     let kubeconfig = server.kubeconfig().display().to_string();
     for subcommand in [
         &["rollout", "status", "--wait"][..],
+        &["rollout", "status", "--wait", "-ojson"],
         &["rollout", "status", "-ojson"],
         &["status"],
         &["history"],

@@ -52,7 +52,9 @@ fn only_pod_of_deployment_is_not_restarted() {
         1,
         "was not applied: the change to port in app.conf needs a restart",
     );
-    assert_outcome(&outcome, 1, "run kubectl rollout restart deployment/demo.");
+    let namespace = &group.namespace.name;
+    let advice = format!("run kubectl rollout restart deployment/demo -n {namespace}.");
+    assert_outcome(&outcome, 1, &advice);
     group.expect_journal(0, &["old"]);
 
     group.edit("new");

@@ -1,9 +1,11 @@
 //! Defines how the commands that query a supervisor or a group fail, and maps each failure to an exit status.
 
+use std::fmt;
 use std::io::Write as _;
 
 use kubesup_rollout::RolloutError;
 use kubesup_settings::printable;
+use kubesup_settings::private::Audience;
 
 use crate::StartError;
 
@@ -17,16 +19,12 @@ pub(super) fn exit_code(done: Result<i32, Failure>) -> Result<i32, StartError> {
     match done {
         Ok(code) => Ok(code),
         Err(Failure::Print(error)) => Err(error),
-        Err(Failure::Query(reason)) => {
-            print_error(&reason);
-            Ok(EXIT_QUERY_FAILED)
-        }
-        Err(Failure::Unsuccessful(reason)) => {
-            print_error(&reason);
+        Err(failure @ Failure::Unsuccessful(_)) => {
+            print_error(&failure.to_string());
             Ok(EXIT_FAILURE)
         }
-        Err(Failure::Timeout) => {
-            print_error("timed out waiting for the supervisor");
+        Err(failure @ (Failure::Query(_) | Failure::Timeout)) => {
+            print_error(&failure.to_string());
             Ok(EXIT_QUERY_FAILED)
         }
     }
@@ -42,6 +40,16 @@ pub(super) enum Failure {
     Unsuccessful(String),
     /// The request timed out.
     Timeout,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Failure::Print(error) => f.write_str(&Audience::Trusted.view(&error.to_string())),
+            Failure::Query(message) | Failure::Unsuccessful(message) => f.write_str(message),
+            Failure::Timeout => f.write_str("timed out waiting for the supervisor"),
+        }
+    }
 }
 
 impl From<StartError> for Failure {

@@ -11,7 +11,9 @@ pub mod history;
 mod pin;
 pub(crate) mod program_error;
 mod progress;
+mod reason;
 mod report;
+mod result;
 pub(super) mod revisions;
 mod selected;
 mod step;
@@ -30,7 +32,7 @@ use pin::Request;
 use progress::print_text;
 use selected::SelectedGroup;
 use tokio::time::Instant;
-use wait::{EXIT_UNCONFIRMED, wait};
+use wait::{WaitOptions, wait};
 
 use super::failure::{EXIT_FAILURE, Failure, exit_code};
 use super::inspect::print;
@@ -50,16 +52,23 @@ pub async fn rollout(arguments: Arguments, process_env: ProcessEnv) -> Result<i3
 
 async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {
     let started = Instant::now();
-    let group = SelectedGroup::new(arguments, process_env).await?;
+    let selecting = Box::pin(SelectedGroup::new(arguments, process_env));
+    let group = wait::select(selecting, started, arguments.action).await?;
     let done = match arguments.action {
         Action::Status(output) => Box::pin(status(&group, output, arguments.revision)).await,
         Action::Wait {
             timeout,
+            output,
             allows_unconfirmed,
-        } => match Box::pin(wait(&group, started, timeout, arguments.revision)).await {
-            Ok(EXIT_UNCONFIRMED) if allows_unconfirmed => Ok(0),
-            result => result,
-        },
+        } => {
+            let options = WaitOptions {
+                timeout,
+                revision: arguments.revision,
+                output,
+                allows_unconfirmed,
+            };
+            Box::pin(wait(&group, started, options)).await
+        }
         Action::Retry => change(&group, RolloutState::retry, "retrying").await,
         Action::Promote => change(&group, RolloutState::promote, "promoted").await,
     };

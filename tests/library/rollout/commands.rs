@@ -22,7 +22,7 @@ pub(super) const OLD: (&str, Option<Slot>) = ("old", None);
 pub(super) const NEW: (&str, Option<Slot>) = ("new", None);
 const UPDATING: (&str, Option<Slot>) = ("new", Some(Slot::Reload));
 
-fn failed() -> Record {
+pub(super) fn failed() -> Record {
     let failure = Failure {
         cause: kubesup_rollout::Cause::Exit,
         pod: "demo-2".to_owned(),

@@ -29,6 +29,8 @@ pub enum Action {
     Wait {
         /// The maximum time to wait.
         timeout: Option<Duration>,
+        /// The format of the result.
+        output: Output,
         /// Whether an unconfirmed rollout counts as a success.
         allows_unconfirmed: bool,
     },
@@ -52,12 +54,18 @@ With --wait, 3 means that the rollout is unconfirmed.
 and has loaded the current ConfigMaps and Secrets. No Pod has rejected a change, and a group that
 elects a leader has one. A workload without replicas also gives 0.
 
+With --wait, -o json and -o yaml print one document for every result, and the progress goes to
+stderr. The field reason names the result, such as Complete, EditFailed or Timeout.
+
 Examples:
   # Show the revision of each Pod of the Deployment web in the namespace shop
   kubesup rollout status -n shop deployment/web
 
   # Wait in a pipeline until a release is complete
-  kubesup rollout status deployment/web --wait --timeout 15m";
+  kubesup rollout status deployment/web --wait --timeout 15m
+
+  # Tell a failure from a timeout
+  kubesup rollout status deployment/web --wait --timeout 15m -o json | jq -r .reason";
 
 const RETRY: &str = "\
 Exit status: 0 on success or if the rollout has not failed, 1 if no member has joined,
@@ -86,7 +94,7 @@ pub(in crate::commands) enum RolloutCommand {
         #[arg(short, long, value_name = "FORMAT", default_value = "table")]
         output: Output,
         /// Print the progress until the current ConfigMaps and Secrets are loaded or have failed
-        #[arg(short, long, conflicts_with = "output")]
+        #[arg(short, long)]
         wait: bool,
         /// Maximum time for --wait [default: no timeout]
         #[arg(long, value_name = "DURATION", requires = "wait", value_parser = parse_duration)]
@@ -131,12 +139,14 @@ impl RolloutCommand {
             Self::Status {
                 wait: true,
                 timeout,
+                output,
                 allow_unconfirmed,
                 flags,
                 ..
             } => (
                 Action::Wait {
                     timeout,
+                    output,
                     allows_unconfirmed: allow_unconfirmed,
                 },
                 flags,

@@ -1,12 +1,18 @@
 //! Describes a failed change: the program's own error, the outcome, and what the Pods run now.
 
+use std::path::Path;
+
+use kubesup_cluster::port_forward::KubeconfigOptions;
 use kubesup_cluster::workload;
-use kubesup_rollout::{Cause, Event, Failure, Group, Load, Outcome, RECOVERY_STEPS, Row, Verdict};
+use kubesup_rollout::{
+    Cause, ConfigMapRevisionId, Event, Failure, Group, Load, Outcome, RECOVERY_STEPS, Row, Verdict,
+};
 use kubesup_settings::names::is_name;
 use kubesup_settings::{ObjectKind, printable};
 
 use super::changed_keys::ChangedKeys;
 use super::progress::quote;
+use super::reason::Reason;
 use super::report::Report;
 use super::unready::{Blocked, Condition, UnreadyPod};
 
@@ -33,9 +39,10 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                     report.latest.id()
                 ));
             }
+            lines.push("The running programs have only reloaded it. A new Pod starts with an older revision, and then reloads this one.".to_owned());
+            lines.extend(undo_advice(report, revision));
             lines.extend([
-                "The running programs have only reloaded it. A new Pod starts with an older revision, and then reloads this one.",
-                "Fix or revert the ConfigMap. The canary then restarts its program to test the start.",
+                "The canary then restarts its program to test the start.",
                 "If the cause was temporary, delete one Pod. A successful start clears this failure.",
             ].map(str::to_owned));
             lines
@@ -90,7 +97,12 @@ pub(super) fn stalled(report: &Report) -> Option<Vec<String>> {
     let lines = match (report.verdict(), &report.details.unready) {
         (Verdict::Held, _) => {
             let held = format!("kubesup: {}", Event::Held(report.latest.id()));
-            [vec![held], live_file_advice(report)].concat()
+            [
+                vec![held],
+                undo_advice(report, report.latest.id()),
+                live_file_advice(report),
+            ]
+            .concat()
         }
         (Verdict::Progressing, Some(pod)) => unready_pod(report, pod)?,
         (Verdict::Progressing, None) => {
@@ -267,7 +279,8 @@ pub(super) fn is_rolling_back(report: &Report) -> bool {
 fn failed_edit(report: &Report) -> Option<Vec<String>> {
     let group = report.summary.group.as_ref()?;
     let failure = group.failure()?;
-    if group.is_failure_disputed() {
+    let reason = Reason::of(report);
+    if reason == Reason::DisputedFailure {
         return Some(vec![
             format!("Revision {} was stable, but the rollout state reports it as failed.", group.target),
             format!("Reported cause: {}.", failure.reason.trim_end_matches('.')),
@@ -276,7 +289,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
             format!("Replace no Pod before you have read {RECOVERY_STEPS}."),
         ]);
     }
-    if failure.cause == Cause::Reload && group.startup_change.is_some() {
+    if reason == Reason::NeedsNewPod {
         return Some(needs_new_pod(report, group, failure));
     }
     let pod = &failure.pod;
@@ -344,16 +357,17 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         lines.push("If it is the cause, fix it first, because new Pods may not start.".to_owned());
     }
     let workload = workload_argument(report, group);
+    let selection = group_arguments(report, group);
     if failure.old_workers > 0 {
         lines.extend([
             format!("The likely cause is the memory of {} old worker processes, and not the edit.", failure.old_workers),
             "After each reload, the old workers keep running until their connections close.".to_owned(),
             "Limit their lifetime as the program's recipe describes, or raise the container's memory limit.".to_owned(),
-            format!("To try the edit again, run kubesup rollout retry{workload}."),
+            format!("To try the edit again, run kubesup rollout retry{selection}."),
         ]);
         return Some(lines);
     }
-    lines.push("Fix or revert the ConfigMap.".to_owned());
+    lines.extend(undo_advice(report, group.target));
     // Once the Pods are replaced, no member can dispute a forged failure.
     if report.details.denies_attempt || members.iter().all(|it| it.name != *pod) {
         lines.push("No running Pod has a record of this failure.".to_owned());
@@ -368,7 +382,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         ));
     }
     lines.push(format!(
-        "If the cause was temporary, run kubesup rollout retry{workload} to try the edit again."
+        "If the cause was temporary, run kubesup rollout retry{selection} to try the edit again."
     ));
     let files = live_files(report);
     let template = report.owner.object().map(|it| it.workload.template);
@@ -394,16 +408,66 @@ fn needs_new_pod(report: &Report, group: &Group, failure: &Failure) -> Vec<Strin
     ]
 }
 
-/// Returns a space and the workload's argument for a command, or nothing if the workload is unknown.
+/// Returns the commands that show and undo the edit that produced this revision.
+fn undo_advice(report: &Report, revision: ConfigMapRevisionId) -> Vec<String> {
+    // The commands need the workload's Pod template, and a stored copy.
+    let group = report
+        .summary
+        .group
+        .as_ref()
+        .filter(|it| it.stored_size.is_some());
+    let (Some(group), Some(_)) = (group, report.owner.object()) else {
+        return vec!["Fix or revert the ConfigMap.".to_owned()];
+    };
+    let destination = match group.starts.last {
+        // New Pods cannot start with the stable revision, and its predecessor can be untested too.
+        Some(started) if report.latest.id() == group.stable && !group.starts.is_last_discarded => {
+            format!(" --to-revision {started}")
+        }
+        _ => String::new(),
+    };
+    let selection = group_arguments(report, group);
+    vec![
+        format!("To see the edit, run kubesup rollout history{selection} --revision {revision}."),
+        format!(
+            "Fix the ConfigMap, or revert it with kubesup rollout undo{selection}{destination}."
+        ),
+    ]
+}
+
+/// Returns the arguments with which a command of kubesup selects the group, each after a space.
+fn group_arguments(report: &Report, group: &Group) -> String {
+    workload_argument(report, group) + &flag("--group", report.flags.group.as_deref())
+}
+
+/// Returns the arguments with which a command of kubesup or kubectl selects the workload, each after a space.
 fn workload_argument(report: &Report, group: &Group) -> String {
+    let flags = cluster_flags(&report.flags.cluster_options());
     let read = report.owner.object().map(|it| &it.workload.reference);
     match read.or(group.workload.as_ref()) {
         // Any member can write a name to the state, so a command must not contain arbitrary text.
         Some(reference) if is_name(&reference.name) => {
-            format!(" {}", workload::argument(reference))
+            format!(" {}{flags}", workload::argument(reference))
         }
-        _ => String::new(),
+        _ => flags,
     }
+}
+
+/// Repeats the caller's flags, without which a suggested command could change a workload in another namespace.
+fn cluster_flags(options: &KubeconfigOptions) -> String {
+    let kubeconfig = options.kubeconfig.as_deref().and_then(Path::to_str);
+    [
+        flag("-n", options.namespace.as_deref()),
+        flag("--context", options.context.as_deref()),
+        flag("--kubeconfig", kubeconfig),
+    ]
+    .concat()
+}
+
+/// Returns a space and the flag with its quoted value, or nothing without a value.
+fn flag(name: &str, value: Option<&str>) -> String {
+    let value = value.and_then(|it| shlex::try_quote(it).ok());
+    value.map_or_default(|value| format!(" {name} {value}"))
 }
 
 /// Returns the [`cause_lines`] of a failure in the state, which can outlive the Pod and its log.
@@ -473,6 +537,20 @@ fn edited(changes: Option<&[ChangedKeys]>, group: &Group) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn suggested_commands_repeat_cluster_flags() {
+        assert_eq!(cluster_flags(&KubeconfigOptions::default()), "");
+        let options = KubeconfigOptions {
+            kubeconfig: Some("my config".into()),
+            context: Some("prod".to_owned()),
+            namespace: Some("shop".to_owned()),
+        };
+        assert_eq!(
+            cluster_flags(&options),
+            " -n shop --context prod --kubeconfig 'my config'"
+        );
+    }
 
     #[test]
     fn cause_appears_once() {

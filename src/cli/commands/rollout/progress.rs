@@ -7,6 +7,7 @@ use kubesup_settings::printable;
 
 use crate::StartError;
 use crate::commands::inspect::print;
+use crate::commands::live::arguments::Output;
 use crate::display::wrap;
 
 /// The polling interval of `kubesup rollout status --wait`.
@@ -23,13 +24,43 @@ pub(super) fn quote(pod: &str, output: &[impl AsRef<str>]) -> Vec<String> {
     lines.map(|it| printable::line(&it).into_owned()).collect()
 }
 
-/// Prints the lines that the previous poll did not have.
-pub(super) fn print_new(lines: Vec<String>, previous: &mut Vec<String>) -> Result<(), StartError> {
-    for line in lines.iter().filter(|line| !previous.contains(line)) {
-        print_text(line)?;
+/// Prints the progress of `--wait`: to stdout, or to stderr if stdout is reserved for a document.
+pub(super) struct Printer {
+    output: Output,
+    /// The lines of the previous poll.
+    previous: Vec<String>,
+}
+
+impl Printer {
+    pub(super) fn new(output: Output) -> Printer {
+        let previous = Vec::new();
+        Printer { output, previous }
     }
-    *previous = lines;
-    Ok(())
+
+    /// Prints an escaped line.
+    pub(super) fn line(&self, line: &str) -> Result<(), StartError> {
+        match self.output {
+            Output::Table | Output::Wide => print_text(line),
+            Output::Json | Output::Yaml => {
+                print_to_stderr(line);
+                Ok(())
+            }
+        }
+    }
+
+    /// Prints the escaped lines that the previous poll did not have.
+    pub(super) fn new_lines(&mut self, lines: Vec<String>) -> Result<(), StartError> {
+        for line in lines.iter().filter(|line| !self.previous.contains(line)) {
+            self.line(line)?;
+        }
+        self.previous = lines;
+        Ok(())
+    }
+
+    /// Returns the last line of the previous poll.
+    pub(super) fn last_line(&self) -> Option<&str> {
+        self.previous.last().map(String::as_str)
+    }
 }
 
 /// Prints escaped lines to stdout.
@@ -39,8 +70,12 @@ pub(super) fn print_text(text: &str) -> Result<(), StartError> {
 
 /// Prints the escaped lines of a failure message to stderr.
 pub(super) fn print_failure(lines: &[String]) {
+    print_to_stderr(&lines.join("\n"));
+}
+
+fn print_to_stderr(text: &str) {
     let mut stderr = std::io::stderr();
-    let text = fit(&lines.join("\n"), &stderr);
+    let text = fit(text, &stderr);
     // A closed pipe is not an error.
     let _ = stderr.write_all(text.as_bytes());
 }

@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use super::attention::{self, Counts, MAX_LISTED};
 use super::changed_keys::{self, ChangedKeys};
 use super::progress::{LONG_WAIT, POLL_INTERVAL};
+use super::reason::Reason;
 use super::step::{Obstacle, Step};
 use super::unready::UnreadyPod;
 use super::window;
-use crate::commands::group_target::PodSettings;
+use crate::commands::group_target::{GroupFlags, PodSettings};
 use crate::commands::live::arguments::Output;
 use crate::display::table::{ColorMode, plain, table};
 
@@ -35,6 +36,8 @@ pub(super) struct Report {
     pub(super) canary: Option<String>,
     /// Whether the group is large, or has so many desired Pods that it must become large.
     pub(super) is_large: bool,
+    /// The flags with which the caller has selected the group.
+    pub(super) flags: GroupFlags,
     pub(super) details: Details,
 }
 
@@ -507,6 +510,8 @@ impl Report {
         let failure = match self.verdict() {
             Verdict::Rejected { pod, rejection } => Some((pod, rejection.reason)),
             Verdict::FailedCheck(pod) => Some((pod, self.progress())),
+            Verdict::CannotStart(_, failure) => Some((failure.pod, failure.reason)),
+            Verdict::NoLeader(pods) => pods.into_iter().next().map(|pod| (pod, self.progress())),
             _ => group
                 .and_then(Group::failure)
                 .map(|it| (it.pod.clone(), it.reason.clone())),
@@ -514,6 +519,7 @@ impl Report {
         let failure = failure.map(|(pod, reason)| json!({"pod": pod, "reason": reason, "output": self.details.program_error}));
         let mut document = json!({
             "phase": self.phase().to_string(),
+            "reason": Reason::of(self),
             "message": self.progress(),
             "workload": workload,
             "latest": group.map(|_| self.latest.id()),

@@ -23,7 +23,7 @@ use super::arguments::{Action, Arguments};
 use super::program_error::{
     current_error, has_attempt, latest_error, of_log, program_error, start_error,
 };
-use super::progress::{POLL_INTERVAL, print_new};
+use super::progress::{POLL_INTERVAL, Printer};
 use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
@@ -123,9 +123,9 @@ impl<'a> SelectedGroup<'a> {
             }
             other => other?,
         };
-        let state = stored.state.map_err(|error| RolloutError {
-            kind: ErrorKind::Rejected,
-            message: format!("{}: {error}", self.rollout.object()),
+        let state = stored.state.map_err(|error| {
+            let message = format!("{}: {error}", self.rollout.object());
+            RolloutError::new(ErrorKind::Rejected, message)
         });
         Ok((state?, stored.version))
     }
@@ -223,6 +223,7 @@ impl<'a> SelectedGroup<'a> {
             owner,
             absent_secrets: secrets.map_or_default(|it| it.absent),
             canary: canary.map(|peer| peer.name.clone()),
+            flags: self.flags.clone(),
             details: Details::default(),
         })
     }
@@ -548,23 +549,26 @@ async fn of_workload(
     reference: &WorkloadRef,
     arguments: &Arguments,
 ) -> Result<GroupName, Failure> {
-    let started = Instant::now();
-    let may_retry = || match arguments.action {
-        Action::Wait { timeout, .. } => timeout.is_none_or(|timeout| started.elapsed() < timeout),
-        Action::Status(_) | Action::Retry | Action::Promote => false,
+    let read = || target.group_of(reference, arguments.flags.group.as_deref());
+    let Action::Wait {
+        timeout, output, ..
+    } = arguments.action
+    else {
+        return Ok(read().await?);
     };
-    let mut printed = Vec::new();
+    let (started, mut printer) = (Instant::now(), Printer::new(output));
     loop {
-        match target
-            .group_of(reference, arguments.flags.group.as_deref())
-            .await
-        {
-            Err(error) if error.kind == ErrorKind::Unknown && may_retry() => {
-                print_new(vec![format!("warning: {error}")], &mut printed)?;
-                sleep(POLL_INTERVAL).await;
-            }
+        let error = match read().await {
+            Err(error) if error.kind == ErrorKind::Unknown => error,
             other => return Ok(other?),
+        };
+        let delay = POLL_INTERVAL.max(error.retry_after);
+        // The error is more useful than the timeout that would interrupt the next attempt.
+        if timeout.is_some_and(|timeout| started.elapsed() + delay + POLL_INTERVAL >= timeout) {
+            return Err(error.into());
         }
+        printer.new_lines(vec![format!("warning: {error}")])?;
+        sleep(delay).await;
     }
 }
 
