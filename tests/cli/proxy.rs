@@ -242,6 +242,7 @@ fn variables_skip_exempt_servers() {
 #[ignore = "needs an API server: run make test"]
 fn supervisor_uses_only_proxy_url() {
     let (cluster, proxy) = (Cluster::new(), Proxy::start("http"));
+    cluster.namespace.endpoints(&[]);
     for (proxy_url, hosts) in [("", &[][..]), (&proxy.url, &[REMOTE])] {
         let kubeconfig = cluster.kubeconfig(REMOTE, proxy_url);
         let builder = cluster.namespace.kubesup_with(Path::new(&kubeconfig));

@@ -109,7 +109,7 @@ fn write_waits_for_retry_after() {
     table! { |pod| pod.time_until(|it| it.slot().is_some());
         "the response has no delay": throttled(0) => After(secs(1));
         "it has one": throttled(20) => After(secs(20));
-        "the state changes meanwhile": throttled(20).wait(secs(5)).joins("web-3") => After(secs(15));
+        "the state changes meanwhile": throttled(20).wait(secs(5)).state(RolloutState::clone) => After(secs(15));
     }
     table! { takes(A);
         "a rollback does not wait": follower().works().next_write_is_throttled(secs(20)).fails(Exit) => Immediately;
