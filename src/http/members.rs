@@ -27,10 +27,17 @@ pub(super) struct MembersBody<'a> {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags are independent facts"
+)]
 struct MemberBody<'a> {
     name: &'a str,
     address: &'a str,
+    /// The endpoint's `ready` condition, which is always `true` if the Service has `publishNotReadyAddresses`.
     ready: bool,
+    /// The endpoint's `serving` condition, which shows whether the Pod is ready.
+    serving: bool,
     terminating: bool,
     /// `leader` or `follower`, or `null` if the group has no leader.
     role: Option<&'static str>,
@@ -94,6 +101,7 @@ fn member_body<'a>(member: &'a ServiceMember, me: &str, leader: Option<&str>) ->
         name: names.hostname,
         address: names.ip,
         ready: member.ready,
+        serving: member.serving,
         terminating: member.terminating,
         role: leader.map(|leader| {
             if leader == &*member.member_id {

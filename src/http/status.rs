@@ -15,7 +15,7 @@ use kubesup_service::status_body::{
     CheckBody, ConfigurationBody, LeaderBody, RevisionBody, RevisionsBody, StatusBody, WatchBody,
 };
 use kubesup_settings::truncate;
-use kubesup_state::Leader;
+use kubesup_state::{Leader, WatchErrorKind};
 
 use super::history::ChangeDetail;
 use super::readiness::{self, Requirement};
@@ -73,6 +73,12 @@ fn revision(revision: &RevisionInfo) -> RevisionBody {
         since: revision.since,
         objects: Arc::clone(&revision.objects),
     }
+}
+
+fn manifest_error(snapshot: &Snapshot) -> Option<String> {
+    let mut errors = snapshot.observed.watch_errors.values();
+    let error = errors.find(|error| error.kind == WatchErrorKind::Manifests)?;
+    Some(truncate::line(&error.message))
 }
 
 /// Number of recent changes in `/v1/status`.
@@ -153,6 +159,7 @@ pub(super) fn body(
             drifted: truncate::lines(&snapshot.drifted),
             reconfigure_failure: status.reconfigure_failure.as_deref().map(truncate::line),
             check_failure: snapshot.check_failure(),
+            manifest_error: manifest_error(snapshot),
         },
         revisions: RevisionsBody {
             latest: revisions.latest.map(revision),

@@ -24,7 +24,7 @@ pub use error::{LoadError, ManifestError};
 pub use files::{Depth, Files, Piped};
 pub use index::ObjectIndex;
 use kubesup_os::files::watcher::DirWatcher;
-use kubesup_state::{DesiredWatches, WatchError, WatchKey, WatchUpdate};
+use kubesup_state::{DesiredWatches, WatchError, WatchErrorKind, WatchKey, WatchUpdate};
 pub use kustomize::{FILES as KUSTOMIZATION_FILES, projects};
 pub use load::{Document, LoadOptions, ScanResult, load, read, scan, synthetic_objects};
 pub use objects::Objects;
@@ -65,7 +65,10 @@ pub async fn run(
         }
         let error_update = WatchUpdate::Error {
             watch: WatchKey::Pod,
-            error: state.error.as_ref().map(WatchError::other),
+            error: state.error.clone().map(|message| WatchError {
+                kind: WatchErrorKind::Manifests,
+                message,
+            }),
         };
         let keys = desired.borrow_and_update().keys().cloned().collect();
         let object_updates = state

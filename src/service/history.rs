@@ -46,6 +46,8 @@ pub struct RenderRecord {
     pub differences: Vec<Difference>,
     /// The revision, if it changed.
     pub revision: Option<String>,
+    /// Whether the revision comes from a copy, as in a rollback.
+    pub restores_revision: bool,
     /// The last write to each changed object.
     pub edits: Vec<Edited>,
     /// The files that were added, changed or removed, if the render was accepted.

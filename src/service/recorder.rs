@@ -75,6 +75,8 @@ pub(super) struct Recorder {
 pub(super) struct RenderOutcome<'a> {
     /// The cause, if the render was not triggered by a change.
     pub(super) cause: Option<String>,
+    /// Whether the revision comes from a copy, as in a rollback.
+    pub(super) restores_revision: bool,
     pub(super) cluster_state: &'a Arc<ClusterState>,
     pub(super) base: &'a BasePackage,
     /// The files before the render.
@@ -202,6 +204,7 @@ impl Recorder {
                 leadership,
                 differences,
                 revision: is_new_revision.then(|| cluster_state.inputs.revision.to_string()),
+                restores_revision: rendered.restores_revision,
                 edits,
                 files: if rejected {
                     Vec::new()

@@ -129,6 +129,9 @@ impl Snapshot {
 
     /// Returns whether [`Snapshot::config_errors`] describes a failure of the latest revision, on any member.
     fn has_failed(&self) -> bool {
+        if self.revisions.is_debouncing {
+            return false;
+        }
         let rollout = self.rollout.as_ref().map(|it| &it.body);
         let has_failed_in_group =
             rollout.is_some_and(|it| it.failure.is_some() && it.target == it.latest);
@@ -205,8 +208,11 @@ pub struct TrackedRevisions {
     pub loaded: Option<RevisionInfo>,
     /// The own copy, once the program has passed the stability window with it, and any group has made it stable.
     pub stable: Option<RevisionInfo>,
-    /// Whether an error keeps a part of `latest` from the disk. An error with new endpoints alone rejects no revision.
+    /// Whether an error keeps a part of `latest` from the disk. An error with new endpoints alone rejects no revision,
+    /// and neither does the error of an earlier edit.
     pub is_rejected: bool,
+    /// Whether the ConfigMaps of `latest` are in the debounce period, so that any failure concerns earlier ConfigMaps.
+    pub is_debouncing: bool,
     /// Whether the program of a member has not confirmed the ConfigMaps in `loaded`, as with a file that nothing reloads.
     pub is_only_written: bool,
 }

@@ -297,6 +297,9 @@ pub struct ConfigurationBody {
     /// The error of the `check` setting, if the program has started despite it, and it still fails. Otherwise absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check_failure: Option<String>,
+    /// The reason why kubesup cannot load the manifests in local mode, and keeps the previous objects. Otherwise absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manifest_error: Option<String>,
 }
 
 /// A change that failed on this member or in the rollout.

@@ -510,6 +510,7 @@ fn history_title_names_changed_objects() {
         let difference = |object: &&str| Difference {
             object: (*object).to_owned(),
             key: None,
+            file: None,
             change: Kind::Changed,
             diff: Vec::new(),
             is_user_edit: true,

@@ -51,6 +51,15 @@ pub fn line(text: &str) -> String {
     text.to_owned()
 }
 
+/// Returns the last `limit` lines. A line with [`ELLIPSIS`] replaces any earlier lines. The function is idempotent.
+pub fn last_lines(mut lines: Vec<String>, limit: usize) -> Vec<String> {
+    let excess = lines.len().saturating_sub(limit);
+    if excess > 0 {
+        lines.splice(..excess, [ELLIPSIS.to_owned()]);
+    }
+    lines
+}
+
 /// Returns the first `limit` characters of `text`, followed by `…` if `text` is longer.
 pub fn truncate(text: &str, limit: usize) -> String {
     match text.char_indices().nth(limit) {
@@ -93,6 +102,15 @@ mod tests {
         assert_eq!(lines(&truncated), truncated, "truncation is idempotent");
         assert_eq!(lines(&all[..MAX_LINES]), all[..MAX_LINES]);
         assert_eq!(lines(&[]), Vec::<String>::new());
+    }
+
+    #[test]
+    fn last_lines_mark_only_real_cut() {
+        let all = ["a", "b", "c"].map(str::to_owned).to_vec();
+        assert_eq!(last_lines(all.clone(), 3), all);
+        let cut = last_lines(all, 2);
+        assert_eq!(cut, [ELLIPSIS, "b", "c"]);
+        assert_eq!(last_lines(cut.clone(), 2), cut);
     }
 
     proptest! {

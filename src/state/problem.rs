@@ -22,6 +22,8 @@ pub enum WatchErrorKind {
     Forbidden,
     /// The connection to the API server was refused or has no route.
     ServerDown,
+    /// A manifest cannot be loaded in local mode.
+    Manifests,
     /// Any other failure, such as a timeout, an error response or an object that cannot be decoded.
     Other,
 }

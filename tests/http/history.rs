@@ -121,9 +121,10 @@ fn failed_start_records_last_output_lines() {
     );
     assert_eq!(failure["action"], "restart");
     let output = failure["hooks"][0]["output"].as_array().expect("lines");
-    assert_eq!(output.len(), 20);
-    assert_eq!(output[19], "it is broken");
-    assert_eq!(output[18], "line 100");
+    assert_eq!(output.len(), 21);
+    assert_eq!(output[20], "it is broken");
+    assert_eq!(output[19], "line 100");
+    assert_eq!(output[0], "…");
 }
 
 #[test]

@@ -111,10 +111,12 @@ pub fn lines(change: &Change, pod: Option<&str>, width: Width, color: ColorMode)
         .iter()
         .partition(|it| width == Width::Narrow && it.is_endpoint());
     for difference @ Difference { object, key, .. } in others {
-        match key {
-            Some(key) => add(&name(difference.change), &format!("{object}, {key}")),
-            None => add(&name(difference.change), object),
-        }
+        let subject = match (key, &difference.file) {
+            (Some(key), Some(file)) => format!("{object}, {key} (file {file})"),
+            (Some(key), None) => format!("{object}, {key}"),
+            (None, _) => object.clone(),
+        };
+        add(&name(difference.change), &subject);
         for line in &difference.diff {
             add("", line);
         }

@@ -39,6 +39,7 @@ fn busy_history() -> History {
                     .map(|key| Difference {
                         object: "ConfigMap shop/demo-config".to_owned(),
                         key: Some(format!("{key}").repeat(300)),
+                        file: None,
                         change: Kind::Changed,
                         diff: Vec::new(),
                         is_user_edit: true,

@@ -25,11 +25,13 @@ fn change(history: &mut History, key: &str) {
         differences: vec![Difference {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some(key.to_owned()),
+            file: None,
             change: Kind::Changed,
             diff: Vec::new(),
             is_user_edit: true,
         }],
         revision: Some("3f9ac0ffee12".to_owned()),
+        restores_revision: false,
         edits: vec![Edited {
             object: "ConfigMap shop/demo".to_owned(),
             manager: "kubectl-edit".to_owned(),
@@ -158,7 +160,7 @@ async fn members_lists_observed_members_with_self_first() {
     let members = body["members"].as_array().expect("a list");
     assert_eq!(
         members[0],
-        json!({"name": "demo-0", "address": "10.0.0.1", "ready": false, "terminating": false, "role": null, "is_self": true})
+        json!({"name": "demo-0", "address": "10.0.0.1", "ready": false, "serving": false, "terminating": false, "role": null, "is_self": true})
     );
     let of = |name: &str| {
         members

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kubesup_settings::private::Audience;
+use kubesup_settings::truncate::ELLIPSIS;
+
 use super::super::exit::Code;
 use super::super::status::{Ended, LastProcess, TerminationReason};
 use super::super::{ExitCause, Hook, Now};
@@ -44,7 +47,8 @@ impl JobExit {
     pub(super) fn describe_check(&self, ended: &Running, now: Now) -> String {
         let ran = now.mono.saturating_sub(ended.since);
         let mut lines = self.output.iter().map(|line| line.trim());
-        let first_line = lines.find(|line| !line.is_empty());
+        let first_line =
+            lines.find(|line| !["", ELLIPSIS].contains(&&*Audience::Trusted.view(line)));
         let end = match (ended.killed, ended.pid, self.cause) {
             (true, ..) => format!(
                 "the health check timed out after {ran:.1?} and was killed; if the program works, make the check faster \

@@ -11,7 +11,7 @@ use std::process::{ExitStatus, Stdio};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use kubesup_settings::private;
+use kubesup_settings::{private, truncate};
 use nix::sys::signal::{SigSet, SigmaskHow};
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
@@ -201,14 +201,11 @@ impl Exit {
             .unwrap_or(255)
     }
 
-    /// Returns the last 20 lines of output. Lines are not truncated, because redaction would not recognize a partial
-    /// secret.
+    /// Returns the last 20 lines of output, after a line that marks any cut. Lines are not truncated, because redaction
+    /// would not recognize a partial secret.
     pub fn last_lines(&self) -> Vec<String> {
         let text = String::from_utf8_lossy(&self.tail);
-        let lines: Vec<&str> = text.lines().collect();
-        let first = lines.len().saturating_sub(LAST_LINES);
-        let last = lines.into_iter().skip(first);
-        last.map(str::to_owned).collect()
+        truncate::last_lines(text.lines().map(str::to_owned).collect(), LAST_LINES)
     }
 }
 

@@ -8,7 +8,7 @@ use kubesup_lifecycle::Files;
 use kubesup_lifecycle::debounce::Debouncer;
 use kubesup_render::package::{BasePackage, LocalLayers, UserToml};
 use kubesup_settings::Settings;
-use kubesup_state::{ClusterState, Election, ObservedState};
+use kubesup_state::{ClusterState, Election, Inputs, ObservedState};
 
 use super::message::{Facts, Output};
 use super::start_gate::StartGate;
@@ -61,6 +61,11 @@ impl Intake {
     /// Returns the most recently observed revision.
     pub(super) fn latest(&self) -> Option<&RevisionInfo> {
         self.latest.as_ref()
+    }
+
+    /// Returns the content of that revision.
+    pub(super) fn latest_inputs(&self) -> Option<&Inputs> {
+        Some(&self.observed.state.as_ref()?.inputs)
     }
 
     /// Returns the cluster state to render.

@@ -157,6 +157,8 @@ pub(crate) enum Output {
 pub(crate) struct Conclusion {
     /// The cause, if the update was not triggered by an edit or by the cluster state.
     pub(crate) cause: Option<String>,
+    /// Whether the revision is the own copy after a rollback, or the group's stored copy.
+    pub(crate) restores_revision: bool,
     pub(crate) info: RevisionInfo,
     pub(crate) cluster_state: Arc<ClusterState>,
     pub(crate) base: BasePackage,

@@ -684,6 +684,7 @@ impl Configuration {
         let before = self.updater.files();
         self.outputs.push(Output::Concluded(Box::new(Conclusion {
             cause,
+            restores_revision: is_rollback || loads_stored_copy,
             info: update.info.clone(),
             cluster_state: Arc::clone(&update.cluster_state),
             base: update.revision.base.clone(),

@@ -223,6 +223,29 @@ impl Revisions {
         self.unwritten.iter().filter_map(|it| it.error.as_ref())
     }
 
+    /// Returns whether these inputs still have the content of a rejected candidate.
+    pub(crate) fn rejects(&self, inputs: &Inputs) -> bool {
+        let Some(granted) = &self.granted else {
+            return false;
+        };
+        let unwritten = self.unwritten.iter();
+        let mut rejected = unwritten.filter(|it| it.error.is_some() && !it.is_outdated);
+        rejected.any(|it| {
+            self.survives(
+                &it.candidate,
+                &granted.inputs.sources.changes(&inputs.sources),
+            )
+        })
+    }
+
+    /// Returns whether an edit of these parts leaves a candidate unchanged. The first candidate has all parts.
+    fn survives(&self, candidate: &Candidate, edited: &Parts) -> bool {
+        match self.accepted {
+            Some(_) => edited.is_disjoint(&candidate.parts),
+            None => edited.is_empty(),
+        }
+    }
+
     /// Records the latest revision. `is_offline` means that it comes from the cache.
     pub(crate) fn observe(
         &mut self,
@@ -479,10 +502,7 @@ impl Revisions {
             .granted
             .as_ref()
             .map(|granted| revision.changes(granted));
-        edited.is_some_and(|edited| match self.accepted {
-            Some(_) => edited.is_disjoint(&candidate.parts),
-            None => edited.is_empty(),
-        })
+        edited.is_some_and(|edited| self.survives(candidate, &edited))
     }
 
     /// Returns whether the granted revision still differs from the accepted revision in this candidate's parts.

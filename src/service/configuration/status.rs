@@ -167,9 +167,21 @@ impl Configuration {
                     .as_ref()
                     .is_some_and(|it| self.loads.applied != Some(it.revision.config_maps.id())),
             stable: self.verified_copy.clone(),
-            is_rejected: self.revisions.errors().next().is_some()
-                || (self.written().is_none() && self.updater.error().is_some()),
+            is_rejected: self.is_latest_rejected(),
+            is_debouncing: (self.intake.latest().zip(self.debounced_latest()))
+                .is_some_and(|(new, old)| new.id.config_maps() != old.id().config_maps()),
         }
+    }
+
+    /// Returns whether an error keeps a part of the most recently observed revision from the disk.
+    fn is_latest_rejected(&self) -> bool {
+        let Some(latest) = self.intake.latest_inputs() else {
+            return false;
+        };
+        let is_first_write_rejected = self.written().is_none()
+            && self.updater.error().is_some()
+            && (self.revisions.accepted()).is_none_or(|it| *it.id() == latest.revision);
+        is_first_write_rejected || self.revisions.rejects(latest)
     }
 
     /// Returns the ID and the object versions of a revision.

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use kubesup_lifecycle::decision::DecisionId;
 use kubesup_lifecycle::status::{Health, TerminationReason};
-use kubesup_settings::Hook;
-use kubesup_settings::truncate;
+use kubesup_settings::{Hook, private, truncate};
 use serde::{Deserialize, Serialize};
 
 use super::{Difference, LeadershipChange};
@@ -34,6 +33,10 @@ pub struct Change {
     /// The ID of the new revision, as in `/v1/status`, or null if the revision is unchanged. For a rollback, the
     /// ID of the failed revision.
     pub revision: Option<String>,
+    /// `true` if kubesup restored `revision` from a copy, so that no user made the changes in `changed`. Otherwise
+    /// absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restores_revision: bool,
     /// The last write to each changed ConfigMap or Secret, if the API server reports it.
     pub edits: Vec<Edited>,
     /// The rendered files and service files that were added, changed or removed.
@@ -114,7 +117,7 @@ pub struct HookRun {
     pub exit_code: Option<i32>,
     /// The run time in milliseconds, or null while the hook is running.
     pub duration_ms: Option<u64>,
-    /// The last lines of output, if the hook failed.
+    /// The last lines of output, if the hook failed. The line `…` replaces any earlier lines.
     pub output: Vec<String>,
     /// The start time, relative to the start of kubesup.
     #[serde(skip)]
@@ -223,7 +226,7 @@ impl ChangeResult {
     }
 }
 
-/// Returns the last lines of output that fit the limits.
+/// Returns the last lines of output that fit the limits, after a line that marks any cut.
 pub(super) fn last_lines(output: &[String]) -> Vec<String> {
     let mut remaining = MAX_OUTPUT_BYTES;
     let newest = output.iter().rev().take(MAX_OUTPUT_LINES);
@@ -235,6 +238,9 @@ pub(super) fn last_lines(output: &[String]) -> Vec<String> {
             fits
         })
         .collect();
+    if lines.len() < output.len() {
+        lines.push(private::mark(truncate::ELLIPSIS));
+    }
     lines.reverse();
     lines
 }

@@ -15,6 +15,10 @@ pub struct Difference {
     pub object: String,
     /// The key, field or endpoint that changed.
     pub key: Option<String>,
+    /// The path of the key's file in `files/`, such as `conf.d/a.conf` for the key `conf.d..a.conf`. Absent unless the
+    /// key is a service file whose path differs from the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// The kind of change.
     pub change: Kind,
     /// The old and new lines of a ConfigMap's key with their numbers, such as `-3: port = 80` and `+3: port = 81`. `…`
@@ -140,10 +144,15 @@ impl Collector {
     }
 
     fn add(&mut self, object: &str, key: Option<&str>, change: Kind) {
+        self.add_with_file(object, key, None, change);
+    }
+
+    fn add_with_file(&mut self, object: &str, key: Option<&str>, file: Option<&str>, change: Kind) {
         if self.0.len() < MAX_ITEMS {
             self.0.push(Difference {
                 object: object.to_owned(),
                 key: key.map(str::to_owned),
+                file: file.map(str::to_owned),
                 change,
                 diff: Vec::new(),
                 is_user_edit: false,
@@ -157,15 +166,8 @@ impl Collector {
         old: &BTreeMap<String, V>,
         new: &BTreeMap<String, V>,
     ) {
-        for (key, value) in new {
-            match old.get(key) {
-                None => self.add(object, Some(key), Kind::Added),
-                Some(known) if known != value => self.add(object, Some(key), Kind::Changed),
-                Some(_) => {}
-            }
-        }
-        for key in old.keys().filter(|key| !new.contains_key(*key)) {
-            self.add(object, Some(key), Kind::Removed);
+        for (key, _, kind) in changed_entries(old, new) {
+            self.add(object, Some(key), kind);
         }
     }
 
@@ -299,37 +301,33 @@ impl Collector {
     }
 
     fn overlay(&mut self, old: &ClusterState, new: &ClusterState) {
-        self.named(&old.inputs.overlay, &new.inputs.overlay, |file| {
-            &file.origin
-        });
-        self.named(&old.inputs.files, &new.inputs.files, |file| &file.origin);
-        self.named(&old.inputs.env, &new.inputs.env, |variable| {
-            &variable.origin
-        });
+        let (old, new) = (&old.inputs, &new.inputs);
+        for (_, file, kind) in changed_entries(&old.overlay, &new.overlay) {
+            self.add(&file.origin.object, Some(&file.origin.key), kind);
+        }
+        for (path, file, kind) in changed_entries(&old.files, &new.files) {
+            let ObjectKey { object, key } = &file.origin;
+            self.add_with_file(object, Some(key), (path != key).then_some(path), kind);
+        }
+        for (_, variable, kind) in changed_entries(&old.env, &new.env) {
+            self.add(&variable.origin.object, Some(&variable.origin.key), kind);
+        }
     }
+}
 
-    /// Compares files or variables, and lists the keys that provide them.
-    fn named<F: PartialEq>(
-        &mut self,
-        old: &BTreeMap<String, F>,
-        new: &BTreeMap<String, F>,
-        origin: impl Fn(&F) -> &ObjectKey,
-    ) {
-        let mut record = |file: &F, kind| {
-            let ObjectKey { object, key } = origin(file);
-            self.add(object, Some(key), kind);
+/// Returns the added and changed entries of a map with their new values, and then the removed entries.
+fn changed_entries<'a, V: PartialEq>(
+    old: &'a BTreeMap<String, V>,
+    new: &'a BTreeMap<String, V>,
+) -> impl Iterator<Item = (&'a str, &'a V, Kind)> {
+    let changed = new.iter().filter_map(|(name, value)| {
+        let kind = match old.get(name) {
+            None => Kind::Added,
+            Some(known) if known != value => Kind::Changed,
+            Some(_) => return None,
         };
-        for (path, file) in new {
-            match old.get(path) {
-                None => record(file, Kind::Added),
-                Some(known) if known != file => record(file, Kind::Changed),
-                Some(_) => {}
-            }
-        }
-        for (path, file) in old {
-            if !new.contains_key(path) {
-                record(file, Kind::Removed);
-            }
-        }
-    }
+        Some((name.as_str(), value, kind))
+    });
+    let removed = old.iter().filter(|(name, _)| !new.contains_key(*name));
+    changed.chain(removed.map(|(name, value)| (name.as_str(), value, Kind::Removed)))
 }

@@ -24,6 +24,7 @@ impl RenderRecord {
         for difference in &mut self.differences {
             difference.object = truncate::line(&difference.object);
             difference.key = difference.key.as_deref().map(truncate::line);
+            difference.file = difference.file.as_deref().map(truncate::line);
         }
         for edited in &mut self.edits {
             edited.object = truncate::line(&edited.object);

@@ -44,6 +44,7 @@ impl History {
         change.leadership = render.leadership;
         change.changed = render.differences;
         change.revision = render.revision;
+        change.restores_revision = render.restores_revision;
         change.edits = render.edits;
         change.files = render.files;
         change.startup_change = render.startup_change;

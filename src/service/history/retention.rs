@@ -77,6 +77,7 @@ impl Change {
         };
         !self.previous_container
             && !later.has_values()
+            && self.restores_revision == later.restores_revision
             && self.action == later.action
             && self.result.state == later.result.state
             && has_no_effect(self)

@@ -28,11 +28,13 @@ fn edit(files: &[&str]) -> RenderRecord {
         differences: vec![Difference {
             object: "ConfigMap shop/demo".to_owned(),
             key: Some("app.toml".to_owned()),
+            file: None,
             change: Kind::Changed,
             diff: Vec::new(),
             is_user_edit: true,
         }],
         revision: None,
+        restores_revision: false,
         edits: Vec::new(),
         files: files.iter().map(|file| (*file).to_owned()).collect(),
         rejections: Vec::new(),
@@ -427,12 +429,10 @@ fn hook_runs_per_entry_are_limited() {
 fn output_is_limited_to_last_20_lines() {
     let output: Vec<String> = (0..30).map(|line| format!("line {line}")).collect();
     let lines = last_lines(&output);
-    assert_eq!(lines.len(), 20);
-    assert_eq!(
-        (lines[0].as_str(), lines[19].as_str()),
-        ("line 10", "line 29")
-    );
-    assert_eq!(last_lines(&lines[..3]).len(), 3);
+    assert_eq!(lines[0], kubesup_settings::private::mark("…"));
+    assert_eq!(lines[1..], output[10..]);
+    assert_eq!(last_lines(&lines), lines);
+    assert_eq!(last_lines(&output[..20]), output[..20]);
 }
 
 #[test]

@@ -176,6 +176,7 @@ impl Service {
         };
         let outcome = RenderOutcome {
             cause: conclusion.cause,
+            restores_revision: conclusion.restores_revision,
             cluster_state: &conclusion.cluster_state,
             base: &conclusion.base,
             before: &conclusion.before,

@@ -65,6 +65,40 @@ fn check_runs_on_staged_paths_before_write() {
 }
 
 #[test]
+fn new_revision_does_not_inherit_rejection() {
+    let mut simulator = running();
+    let is_rejected = |simulator: &Simulator| {
+        let snapshot = simulator.service.snapshot();
+        snapshot.revision_states().rejected.is_some()
+    };
+    for greeting in ["b", "c"] {
+        simulator.see_config(greeting);
+        assert!(!is_rejected(&simulator), "in the debounce period");
+        simulator.advance(S);
+        assert!(simulator.service.snapshot().checking);
+        assert!(!is_rejected(&simulator), "during the check");
+        simulator.end_check(1, &[]);
+        assert!(is_rejected(&simulator));
+    }
+}
+
+#[test]
+fn long_output_starts_with_mark_of_cut() {
+    let mut simulator = checked(&[]);
+    let long = "x".repeat(400);
+    simulator.end_check(1, &[&long, &long, "the error"]);
+    let mut changes = simulator.service.history().changes();
+    assert_eq!(
+        changes.next_back().expect("an entry").result.check_output,
+        [
+            kubesup_settings::private::mark("…"),
+            long,
+            "the error".to_owned()
+        ]
+    );
+}
+
+#[test]
 fn rejected_first_configuration_is_retried_until_fixed() {
     let mut simulator = checked(&[]);
     let path = simulator.checks[0].paths.staged().join(APP);

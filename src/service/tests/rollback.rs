@@ -66,6 +66,29 @@ fn exit_rolls_back_and_reports_failure() {
 }
 
 #[test]
+fn new_revision_does_not_inherit_failure() {
+    let mut pod = rolled_back(&[]);
+    let has_failed = |pod: &Pod| {
+        let snapshot = pod.simulator.service.snapshot();
+        snapshot.revision_states().failed.is_some()
+    };
+    pod.renew_secret();
+    assert!(has_failed(&pod), "the ConfigMaps are the same");
+    pod.edit(Edit::Good);
+    assert!(!has_failed(&pod));
+}
+
+#[test]
+fn only_rollback_entry_restores_revision() {
+    let pod = rolled_back(&[]);
+    let changes = pod.simulator.service.history().changes();
+    let restoring = changes.filter(|change| change.restores_revision);
+    let revisions: Vec<_> = restoring.map(|change| change.revision.clone()).collect();
+    let stable = pod.simulator.service.snapshot().revisions.stable;
+    assert_eq!(revisions, [stable.map(|it| it.id.to_string())]);
+}
+
+#[test]
 fn unhealthy_reload_rolls_back_within_eight_seconds() {
     let mut pod = Pod::verified(true, &[]);
     pod.edit(Edit::Unhealthy);

@@ -143,8 +143,7 @@ pub(crate) fn merge_hidden(mut lines: Vec<String>) -> Vec<String> {
 }
 
 pub(super) fn last_lines(lines: Vec<String>) -> Vec<String> {
-    let mut lines = merge_hidden(lines);
-    lines.split_off(lines.len().saturating_sub(MAX_ERROR_LINES))
+    truncate::last_lines(merge_hidden(lines), MAX_ERROR_LINES)
 }
 
 /// Returns the entries from the last change to `revision` until the change to another revision, oldest first. The

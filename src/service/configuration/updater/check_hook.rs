@@ -2,13 +2,14 @@
 
 use kubesup_lifecycle::Event;
 use kubesup_render::package::redaction::Secrets;
+use kubesup_settings::{private, truncate};
 
 use crate::Write;
 use crate::error::{CheckError, CheckExit};
 
 /// The number of bytes of `check` hook output in a rejection message.
 ///
-/// At the limit, earlier lines appear only in `logs/check.stdout.log` and `logs/check.stderr.log`.
+/// At the limit, `…` replaces the earlier lines, which are in `logs/check.stdout.log` and `logs/check.stderr.log`.
 const MAX_OUTPUT_BYTES: usize = 700;
 
 /// Returns the reason for a rejection, or `None` if the hook succeeded.
@@ -69,6 +70,7 @@ fn shown_output(write: &Write, output: &[String], known: &Secrets) -> Vec<String
         let line = line.replace(&staged, "");
         bytes += line.len();
         if bytes > MAX_OUTPUT_BYTES && !shown.is_empty() {
+            shown.push(private::mark(truncate::ELLIPSIS));
             break;
         }
         bytes += CheckError::LINE_SEPARATOR.len();

@@ -11,6 +11,7 @@ fn flip(peer: &str, files: &[&str]) -> RenderRecord {
         differences: vec![Difference {
             object: "EndpointSlices".to_owned(),
             key,
+            file: None,
             change: Kind::Changed,
             diff: Vec::new(),
             is_user_edit: false,
