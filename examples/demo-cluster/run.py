@@ -224,6 +224,7 @@ def print_commands(directory: Path, ports: Ports) -> None:
 
     print(f"""
 The demo is ready. demo-0 serves http://{FIRST_HOST}:{ports.program}/, demo-1 uses {FIRST_HOST + 1}, and so on.
+The status page of demo-0 is at http://{FIRST_HOST}:{ports.api}/.
 Run these commands one at a time in another terminal, and watch the table below.
 
   # Query the supervisor of demo-0.

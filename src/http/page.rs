@@ -30,7 +30,37 @@ pub(super) fn line(snapshot: &Snapshot, detail: Detail) -> String {
 
 const DOCUMENT: &str = include_str!("page/index.html");
 const STYLE: &str = include_str!("page/page.css");
-const SCRIPT: &str = include_str!("page/page.js");
+/// The JavaScript modules. `main.js` starts the page, so it must be the last.
+const MODULES: [&str; 13] = [
+    include_str!("page/dom.js"),
+    include_str!("page/widgets.js"),
+    include_str!("page/time.js"),
+    include_str!("page/revisions.js"),
+    include_str!("page/diff.js"),
+    include_str!("page/health.js"),
+    include_str!("page/history.js"),
+    include_str!("page/failure.js"),
+    include_str!("page/banner.js"),
+    include_str!("page/configuration.js"),
+    include_str!("page/group.js"),
+    include_str!("page/api.js"),
+    include_str!("page/main.js"),
+];
+
+/// Joins the modules into one, by removing their imports. Their top-level names must therefore be unique.
+fn script() -> String {
+    let mut lines = MODULES.iter().flat_map(|it| it.split_inclusive('\n'));
+    let mut script = String::new();
+    while let Some(line) = lines.next() {
+        let ends_statement = |line: &str| line.trim_end().ends_with(';');
+        if !line.starts_with("import ") {
+            script.push_str(line);
+        } else if !ends_statement(line) {
+            lines.find(|line| ends_statement(line));
+        }
+    }
+    script
+}
 
 /// Returns the web page.
 pub(super) fn response() -> HttpResponse {
@@ -41,21 +71,22 @@ pub(super) fn response() -> HttpResponse {
 /// The page with its style and script inlined, and a Content Security Policy that allows only those two and same-origin
 /// requests.
 static PAGE: LazyLock<(Bytes, HeaderValue)> = LazyLock::new(|| {
-    // The source HTML links to the two files, so that it also works directly from disk.
+    // The source HTML links to the files, so that any web server can serve it during development.
+    let script = script();
     let document = DOCUMENT
         .replace(
             r#"<link rel="stylesheet" href="page.css">"#,
             &format!("<style>{STYLE}</style>"),
         )
         .replace(
-            r#"<script src="page.js"></script>"#,
-            &format!("<script>{SCRIPT}</script>"),
+            r#"<script type="module" src="main.js"></script>"#,
+            &format!(r#"<script type="module">{script}</script>"#),
         );
     let hash = |text: &str| STANDARD.encode(digest(&SHA256, text.as_bytes()));
     let policy = format!(
         "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src 'self'; img-src data:; \
          frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
-        hash(SCRIPT),
+        hash(&script),
         hash(STYLE)
     );
     let policy = HeaderValue::try_from(policy);
@@ -72,7 +103,7 @@ mod tests {
     #[test]
     fn page_is_self_contained_and_avoids_html_injection() {
         let document = std::str::from_utf8(&PAGE.0).expect("text");
-        assert!(document.contains(STYLE) && document.contains(SCRIPT));
+        assert!(document.contains(STYLE) && document.contains(&script()));
         // The SVG namespace URI is never fetched.
         let document = document.replace("http://www.w3.org/2000/svg", "");
         // Absolute links would break behind `kubectl proxy`.
@@ -81,7 +112,8 @@ mod tests {
             " src=",
             "http:",
             "https:",
-            "@import",
+            "import ",
+            ".js'",
             "url(",
             "innerHTML",
             "outerHTML",

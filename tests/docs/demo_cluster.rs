@@ -1,4 +1,4 @@
-//! Runs the script of `make demo-cluster`, and the commands that it prints.
+//! Runs the script of `make demo-cluster`, and the commands that it prints. Also tests the page of its Pods.
 #![expect(
     clippy::disallowed_methods,
     reason = "the tests wait for their own child processes"
@@ -10,11 +10,13 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::support::browser::Browser;
 use crate::support::kubesup::{binary, http_get};
 use crate::support::port::Port;
-use crate::support::{repository, wait_for};
+use crate::support::{repository, wait_for, wait_until};
 
 /// The timeout for each step. Starting a control plane can take minutes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -26,7 +28,7 @@ struct Demo {
     scratch: TempDir,
     log: tempfile::NamedTempFile,
     port: Port,
-    _api_port: Port,
+    api_port: Port,
 }
 
 impl Demo {
@@ -49,7 +51,7 @@ impl Demo {
             scratch,
             log,
             port,
-            _api_port: api_port,
+            api_port,
         }
     }
 
@@ -90,6 +92,17 @@ impl Demo {
                     && page.matches("demo-").count() == 1 + replicas
             })
         })
+    }
+
+    /// Returns the address of the HTTP API of a Pod.
+    fn api_address(&self, pod: &str) -> String {
+        let ordinal: u8 = pod.trim_start_matches("demo-").parse().expect("a number");
+        format!("127.0.0.{}:{}", 10 + ordinal, self.api_port.number())
+    }
+
+    fn status(&self, pod: &str) -> Value {
+        let (_, body) = http_get(&self.api_address(pod), "/v1/status").expect("a response");
+        serde_json::from_str(&body).expect("JSON")
     }
 
     /// Returns the command lines that mention the demo's files.
@@ -179,6 +192,98 @@ fn printed_commands_have_described_effects() {
 
     demo.signal(Signal::INT);
     demo.assert_clean_exit(0);
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().expect("a string").to_owned()
+}
+
+/// Waits until the row of a Pod in this section has all parts.
+fn wait_row(browser: &Browser, section: &str, pod: &str, parts: &[&str]) {
+    wait_until(
+        &format!("the row of {pod} in {section} has {parts:?}"),
+        || browser.text(section),
+        |text| {
+            let mut rows = text.lines().filter(|row| row.starts_with(pod));
+            rows.any(|row| parts.iter().all(|part| row.contains(part)))
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs an API server and a browser: run make test-system"]
+fn page_shows_canary_failure_members_and_leader() {
+    let mut demo = Demo::start(Port::reserve());
+    demo.wait("the demo is ready", |demo| {
+        demo.output().contains("Press Ctrl-C")
+    });
+    let status = demo.status("demo-0");
+    let stable = text(&status["rollout"]["stable"]);
+    let leader = text(&status["leader"]["pod"]);
+    let browser = Browser::at(&demo.api_address(&leader));
+    browser.wait_text("#metadata", "Leader\nthis Pod");
+    browser.wait_text("#members", "3 ready");
+    wait_row(&browser, "#members", &leader, &["this Pod", "leader"]);
+
+    // The leader is never the canary.
+    demo.run("Make a good edit", 0);
+    let rollout = browser.wait_text("#rollout", "waiting for the canary ");
+    let (_, canary) = rollout.split_once("the canary ").expect("a canary");
+    let canary = canary.split(' ').next().expect("a name");
+    let target = text(&demo.status(&leader)["rollout"]["target"]);
+    wait_row(&browser, "#rollout", canary, &[&target]);
+    wait_row(&browser, "#rollout", &leader, &[&stable, "stable"]);
+    browser.wait_text("#reasons", &format!("running with revision {stable}"));
+    browser.wait_text(
+        "#reasons",
+        &format!("not have the latest revision {target}"),
+    );
+    browser.visit(&demo.api_address(canary));
+    browser.wait_text("#reasons", &format!("running with revision {target}"));
+    browser.wait_text("#changes .added", NEW_GREETING);
+    browser.wait_text("#metadata", &format!("Leader\n{leader}"));
+
+    demo.run("Make a bad edit", 0);
+    browser.wait_text("#failure", "The edit failed on ");
+    let status = demo.status(canary);
+    let failed_pod = text(&status["configuration"]["failures"][0]["pod"]);
+    // On a slow machine, the good edit has become stable in the meantime.
+    let stable = text(&status["rollout"]["stable"]);
+    let recovery = format!(
+        "This Pod runs revision {stable}. Pods that serve with the stable revision: 3 of 3."
+    );
+    browser.visit(&demo.api_address(&failed_pod));
+    browser.wait_text("#failure", &recovery);
+    browser.wait_text("#failure .output", "cannot listen");
+    browser.wait_text("#failure .edit", &demo.api_port.number().to_string());
+    browser.wait_text("#changes", &format!("Rollback to revision {stable}"));
+    assert_eq!(browser.accessibility_violations(), json!([]));
+
+    // A new Pod has neither the edit nor the output.
+    demo.run("Scale up", 0);
+    browser.wait_text("#members", "5 ready");
+    browser.visit(&demo.api_address("demo-4"));
+    browser.wait_text("#changes", &format!("Stored copy of revision {stable}"));
+    let failure = browser.wait_text("#failure", "5 of 5");
+    let failed = text(&status["rollout"]["target"]);
+    for part in [
+        format!("kubectl logs -n default {failed_pod}"),
+        format!("kubesup rollout history -n default statefulset/demo --revision {failed}"),
+        "kubesup rollout undo -n default statefulset/demo".to_owned(),
+        "Fix or revert ConfigMap default/demo-config.".to_owned(),
+    ] {
+        assert!(failure.contains(&part), "{part}: {failure}");
+    }
+
+    let leader = text(&demo.status("demo-4")["leader"]["pod"]);
+    demo.run("Delete the leader", 0);
+    let successor = wait_for("another Pod is the leader", TIMEOUT, || {
+        let observed = demo.status("demo-4")["leader"].take();
+        let pod = observed["pod"].as_str().map(str::to_owned);
+        pod.filter(|pod| *pod != leader).ok_or(observed)
+    });
+    wait_row(&browser, "#members", &successor, &["leader"]);
+    assert!(browser.fits_phone());
 }
 
 #[test]

@@ -1,6 +1,10 @@
 //! Tests the web page at `/` in a real browser.
 
+mod failures;
+mod updates;
+
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -14,7 +18,7 @@ use crate::support::network::in_own_network_with_the_api_server;
 use crate::support::package::{HEALTH_CHECK, RECONFIGURE, TestDir, demo_package};
 use crate::support::pair::{LEASE, released_lease};
 use crate::support::port::Port;
-use crate::support::{repository, wait_until};
+use crate::support::{repository, wait_for, wait_until};
 
 const TOKEN: &str = "HAB_SUP_GATEWAY_AUTH_TOKEN";
 
@@ -41,9 +45,11 @@ fn demo(greeting: &str, others: usize) -> TestDir {
             group,
             "---\napiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\n\
              metadata: {{name: demo-{other}, labels: {{kubernetes.io/service-name: demo}}}}\n\
-             endpoints: [{{addresses: [10.0.{}.{}], conditions: {{ready: {}}}, targetRef: {{kind: Pod, name: {name}, uid: uid-{other}}}}}]\n",
+             endpoints: [{{addresses: [10.0.{}.{}], conditions: {{ready: {}, serving: {}}}, targetRef: {{kind: Pod, name: {name}, uid: uid-{other}}}}}]\n",
             other / 250,
             other % 250 + 1,
+            // With `publishNotReadyAddresses`, only `serving` shows that a Pod is not ready.
+            other % 6 != 0,
             other % 3 != 0
         );
     }
@@ -70,6 +76,13 @@ fn open(builder: Builder) -> (Kubesup, Browser) {
     let browser = Browser::at(kubesup.address());
     browser.wait_text("#live", "live");
     (kubesup, browser)
+}
+
+/// Returns the ID of the revision in this state.
+fn revision(kubesup: &Kubesup, state: &str) -> String {
+    let status: Value = serde_json::from_str(&kubesup.get("/v1/status").1).expect("JSON");
+    let id = status["revisions"][state]["id"].as_str();
+    id.expect("a revision").to_owned()
 }
 
 fn assert_accessible(browser: &Browser) {
@@ -200,7 +213,10 @@ fn check_group_with_leader() {
     members(&namespace, &three);
     let package = TestDir::new();
     package
-        .write("config/app.conf", "greeting={{cfg.greeting}}\n")
+        .write(
+            "config/app.conf",
+            "greeting={{cfg.greeting}}\nserver={{cfg.server.port}}/{{cfg.server.threads}}\n",
+        )
         .write("hooks/run", "#!/bin/sh\nexec sleep 1000\n")
         .write("hooks/reconfigure", "#!/bin/sh\n")
         .write(
@@ -321,7 +337,7 @@ fn edits_and_rejections_appear_without_page_reload() {
     let why = browser.wait_text("#failure", "The edit was rejected");
     assert!(why.contains("config/app.conf"), "{why}");
     browser.wait_text("#changes", "rejected");
-    let (error, page) = (browser.text("#failure pre"), browser.text("body"));
+    let (error, page) = (browser.text("#failure .error"), browser.text("body"));
     assert_eq!(page.matches(&error).count(), 1, "{page}");
     assert_eq!(browser.text("#readiness"), "READY");
     assert_accessible(&browser);
@@ -352,10 +368,7 @@ fn lost_connection_is_shown_until_reconnected() {
 
     drop(kubesup);
     let cut = browser.wait_text("#outage", "Connection lost. Showing data from ");
-    assert!(
-        cut.contains("Retrying in") || cut.contains("Reconnecting"),
-        "{cut}"
-    );
+    assert!(cut.contains("Reconnecting"), "{cut}");
     browser.wait_text("#readiness", "Last known: ");
     assert_eq!(browser.text("#live"), "");
     assert!(
@@ -364,12 +377,26 @@ fn lost_connection_is_shown_until_reconnected() {
     );
     assert_accessible(&browser);
 
+    // Cause as many failed attempts as a long outage does.
+    browser.run(
+        "const send = fetch;
+         window.failures = 0;
+         window.fetch = (...request) => send(...request).catch(error => { failures++; throw error; });",
+    );
+    wait_until(
+        "ten attempts fail",
+        || browser.run("document.dispatchEvent(new Event('visibilitychange')); return failures"),
+        |failures| failures.as_u64() >= Some(10),
+    );
     let kubesup = local().start();
     kubesup.wait_ready();
-    wait_until(
+    wait_for(
         "the page shows READY again",
-        || browser.text("#readiness"),
-        |word| word == "READY",
+        Duration::from_secs(10),
+        || {
+            let word = browser.text("#readiness");
+            (word == "READY").then_some(()).ok_or(word)
+        },
     );
     browser.wait_text("#live", "live");
     assert_eq!(browser.text("#outage"), "");
@@ -397,7 +424,7 @@ fn page_follows_system_color_scheme() {
 fn large_group_fits_narrow_window() {
     let dir = demo(&"long".repeat(200), 299);
     let (_kubesup, browser) = open(local(&dir));
-    browser.resize((390, 800));
+    assert!(browser.fits_phone());
     let members = browser.text("#members");
     assert!(members.contains("201 ready, 99 not ready"), "{members}");
     assert!(!members.contains("demo-298"), "{members}");
@@ -410,8 +437,7 @@ fn large_group_fits_narrow_window() {
         browser.run("return document.activeElement.id"),
         "members-all"
     );
-    let widths = browser.run("return [document.documentElement.scrollWidth, innerWidth]");
-    assert_eq!(widths, json!([390, 390]));
+    assert!(browser.fits_phone());
 }
 
 #[test]
@@ -444,7 +470,7 @@ fn page_without_token_shows_only_readiness_and_prompt() {
         json!([0, "", false])
     );
 
-    browser.run("document.getElementById('forget').click()");
+    browser.click("#forget");
     browser.wait_text("#lock", "token");
     let text = browser.run("return document.body.textContent");
     assert!(!text.to_string().contains("greeting"), "{text}");
@@ -459,12 +485,15 @@ fn redacted_data_is_not_shown() {
         let text = browser.text(selector);
         assert!(text.contains("Redacted"), "{text}");
     }
-    let text = browser.run("return document.body.textContent");
-    assert!(!text.to_string().contains("8080"), "{text}");
+    write_greeting(&dir, "geheim");
+    browser.wait_text("#changes", "app.toml changed");
+    browser.wait_text("#changes", "The changed lines are redacted");
+    let text = browser.run("return document.body.textContent").to_string();
+    assert!(!text.contains("8080") && !text.contains("geheim"), "{text}");
 }
 
-/// Rolls back an edit of a program without hooks, and returns the failure that the page shows.
-fn rolled_back_edit(output: &str) -> String {
+/// Rolls back an edit of a program without hooks, and returns the failure that the page shows and its errors.
+fn rolled_back_edit(output: &str) -> (String, String) {
     let (dir, root) = (
         TestDir::new(),
         tempfile::tempdir().expect("a root directory"),
@@ -492,6 +521,7 @@ fn rolled_back_edit(output: &str) -> String {
     ] {
         assert_eq!(failure.matches(part).count(), 1, "{failure}");
     }
+    let errors = browser.text("#failure .error");
     let [status, history] =
         ["status", "history"].map(|name| kubesup.run_subcommand(&[name]).stdout);
     for text in [
@@ -515,19 +545,19 @@ fn rolled_back_edit(output: &str) -> String {
         || browser.text("#failure"),
         String::is_empty,
     );
-    failure
+    (failure, errors)
 }
 
 #[test]
 #[ignore = "needs a browser: run make test-system"]
 fn rollback_shows_captured_output_or_refers_to_log() {
     let command = "kubectl logs -n default demo-0";
-    let captured = rolled_back_edit("pipe");
+    let (captured, errors) = rolled_back_edit("pipe");
     assert!(
-        captured.contains(HTML_INJECTION) && !captured.contains(command),
+        errors.contains(HTML_INJECTION) && !captured.contains(command),
         "{captured}"
     );
-    let inherited = rolled_back_edit("inherit");
+    let (inherited, _) = rolled_back_edit("inherit");
     assert!(inherited.contains(command), "{inherited}");
 }
 

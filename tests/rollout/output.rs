@@ -702,7 +702,7 @@ fn page_and_status_report_failed_canary_once() {
         browser.wait_text("#live", "live");
         let failure = browser.wait_text("main > :first-child", "3 of 3");
         if edit == "crashing" && std::env::var_os("KUBESUP_WRITE_DOCS").is_some() {
-            browser.resize((1200, 690));
+            browser.resize((1200, 885));
             let file = repository().join("docs/images/failed-canary.png");
             std::fs::write(file, browser.screenshot("png")).expect("a screenshot");
         }

@@ -65,6 +65,8 @@ pub struct Browser {
 
 /// A window size that is wide enough for two columns.
 pub const WIDE: (u32, u32) = (1200, 800);
+/// The window size of a phone.
+const PHONE: (u32, u32) = (390, 800);
 
 impl Browser {
     /// Starts a browser and opens the page at `address`.
@@ -127,8 +129,13 @@ impl Browser {
         let session = session["sessionId"].as_str().expect("a session");
         session.clone_into(&mut browser.session);
         browser.resize(WIDE);
-        browser.session_command("/url", &json!({"url": format!("http://{address}/")}));
+        browser.visit(address);
         browser
+    }
+
+    /// Opens the page at `address`.
+    pub fn visit(&self, address: &str) {
+        self.session_command("/url", &json!({"url": format!("http://{address}/")}));
     }
 
     /// Sends a `WebDriver` command and returns its value.
@@ -174,6 +181,17 @@ impl Browser {
             || self.text(selector),
             |text| text.contains(part),
         )
+    }
+
+    /// Clicks the first element that matches `selector`.
+    pub fn click(&self, selector: &str) {
+        self.run(&format!("document.querySelector({selector:?}).click()"));
+    }
+
+    /// Returns whether the page needs no horizontal scrolling on a phone. Leaves the window at that size.
+    pub fn fits_phone(&self) -> bool {
+        self.resize(PHONE);
+        self.run("return document.documentElement.scrollWidth") == PHONE.0
     }
 
     /// Types into the focused element. `\u{e004}` is Tab and `\u{e007}` is Enter.
