@@ -73,11 +73,11 @@ test: ## Run the unit tests and the black-box tests
 	@$(install) $(control_plane) helm
 	@tests/run.py $@
 
-format: ## Format the Rust and Python code
+format: ## Format the Rust, Python and JavaScript code
 	cargo fmt --all
 	tests/tools/lint.sh --format
 
-lint: ## Check the formatting and lints of the Rust, Python and shell code
+lint: ## Check the formatting and lints of the Rust, Python, JavaScript and shell code
 	tests/tools/lint.sh
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings

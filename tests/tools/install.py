@@ -40,6 +40,7 @@ PACKAGES = {
     # A root file system with an older C library than any that can build kubesup.
     "sysroot": (f"sysroot_linux-{os.uname().machine.removeprefix('x86_')}", "2.28"),
     "actionlint": ("actionlint", "1.7.12"),
+    "biome": ("biome", "2.4.10"),
     "cargo-deny": ("cargo-deny", "0.19.0"),
     "cosign": ("cosign", "3.0.4"),
     "gh": ("gh", "2.102.0"),
