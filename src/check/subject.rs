@@ -285,12 +285,14 @@ fn name_of(pod: &Pod) -> String {
 
 /// Returns whether the Pod's metadata, images, variables or shell commands refer to kubesup.
 fn uses_kubesup(pod: &Pod) -> bool {
-    let is_kubesup_name = |name: &str| name.contains(ANNOTATION_PREFIX) || setting(name).is_some();
     let metadata = &pod.metadata;
     let annotations = metadata.annotations.iter().flatten().map(|(name, _)| name);
     let labels = metadata.labels.iter().flatten().map(|(name, _)| name);
     let mut names = annotations.chain(labels);
-    names.any(|name| is_kubesup_name(name)) || containers(pod).any(mentions_kubesup)
+    // The search for a misspelled name is slow, so it comes last.
+    names.clone().any(|name| name.contains(ANNOTATION_PREFIX))
+        || containers(pod).any(mentions_kubesup)
+        || names.any(|name| setting(name).is_some())
 }
 
 fn mentions_kubesup(container: &Container) -> bool {

@@ -9,10 +9,10 @@ use kubesup_check::{Entrypoint, Finding, Rule, Subject};
 use kubesup_manifests::Objects;
 use kubesup_settings::paths::relocate;
 use kubesup_settings::private::Audience;
-use kubesup_settings::{Key, Layer, load};
+use kubesup_settings::{Key, Layer, Origin, load};
 
 use crate::commands::{self, Invocation};
-use crate::inputs::PackageSource;
+use crate::inputs::{Arguments, PackageSource};
 use crate::package::{Directory, FileSystem, Mounts};
 
 /// The inputs that `kubesup run` would receive from its container spec.
@@ -125,7 +125,18 @@ pub(super) fn read(subject: &Subject) -> ContainerInputs {
 fn command_line(subject: &Subject, argv: Vec<String>, read: &mut ContainerInputs) {
     let command_text = argv.join(" ");
     let argv: Vec<OsString> = argv.into_iter().map(OsString::from).collect();
-    let problems = match commands::parse(&argv) {
+    // The usual command has no flag. Building the parser would take most of the time for a list of workloads.
+    let parsed = match argv.as_slice() {
+        [_, run, separator, program @ ..] if run == "run" && separator == "--" => {
+            Ok(Invocation::Run(Box::new(Arguments {
+                flags: Layer::new(Origin::Flag),
+                command: program.to_vec(),
+                ..Arguments::default()
+            })))
+        }
+        argv => commands::parse(argv),
+    };
+    let problems = match parsed {
         Ok(Invocation::Run(arguments)) => {
             let mut flags = arguments.flags;
             // Drop values that the kubelet would expand from unknown variables.
