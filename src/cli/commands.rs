@@ -15,6 +15,7 @@ mod install;
 pub mod leader;
 pub mod live;
 mod local_inputs;
+pub mod overview;
 pub mod rbac;
 pub mod recipes;
 pub mod render;

@@ -18,6 +18,7 @@ mod decode;
 pub mod drain;
 pub mod freshness;
 pub mod identity;
+pub mod inventory;
 pub mod lease;
 pub mod lease_task;
 pub mod lookup;

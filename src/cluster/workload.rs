@@ -7,7 +7,7 @@ mod tests;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::api::{ListParams, ObjectList};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt as _};
 use kubesup_rollout::{ErrorKind, Owner, RolloutError, WorkloadKind, WorkloadRef};
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use kubesup_state::{
@@ -241,10 +241,11 @@ fn after_error(error: WatchError, reported: Option<&Owner>) -> Option<Owner> {
     Some(Owner::Unreadable(RolloutError::new(kind, error.message)))
 }
 
-fn uses_kubesup(pod: &Pod) -> bool {
-    let mut annotations = pod.metadata.annotations.iter().flatten();
-    let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    annotations.any(|(name, _)| name.contains(ANNOTATION_PREFIX)) || containers.any(runs_kubesup)
+/// Returns whether a Pod template has an annotation, a label or a container that belongs to kubesup.
+pub(super) fn uses_kubesup(pod: &Pod) -> bool {
+    let mut names = pod.annotations().keys().chain(pod.labels().keys());
+    names.any(|name| name.contains(ANNOTATION_PREFIX))
+        || kubesup_state::pod::containers(pod).any(runs_kubesup)
 }
 
 /// Returns whether the container's command or environment shows that it runs kubesup.

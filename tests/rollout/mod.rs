@@ -13,6 +13,7 @@ mod invalid_state;
 mod large;
 mod large_upgrade;
 mod output;
+mod overview;
 mod progress;
 mod recorded;
 mod starts;

@@ -6,6 +6,7 @@ pub mod arguments;
 mod attention;
 mod audit;
 mod changed_keys;
+pub(super) mod condition;
 mod failure;
 pub mod history;
 mod pin;

@@ -167,7 +167,7 @@ pub(super) fn manifest_paths(files: &[PathBuf], kustomizations: &[PathBuf]) -> V
 }
 
 /// The flags that select a cluster, as in kubectl.
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Args)]
 pub(super) struct ClusterFlags {
     /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "NAME")]

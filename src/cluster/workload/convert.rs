@@ -22,6 +22,8 @@ pub struct WorkloadObject {
     pub selector: String,
     /// An unnamed Pod with the current template.
     pub pod: Pod,
+    /// The number of ready Pods, according to the status.
+    pub ready: usize,
     /// The progress deadline of a Deployment whose rolling update has exceeded it.
     pub exceeded_deadline: Option<Duration>,
     /// The progress of a rolling update, or `None` while the status describes an earlier spec.
@@ -88,6 +90,8 @@ struct Fields {
     pods: i32,
     /// The number of those Pods that have the current template.
     updated_pods: Option<i32>,
+    /// The number of those Pods that are ready.
+    ready_pods: Option<i32>,
     /// The way in which the controller treats Pods with another template.
     strategy: Update,
 }
@@ -135,6 +139,7 @@ impl From<Fields> for WorkloadObject {
             workload,
             selector: selector.to_string(),
             pod,
+            ready: usize::try_from(fields.ready_pods.unwrap_or_default()).unwrap_or_default(),
             exceeded_deadline: None,
             pod_counts: is_observed.then_some(PodCounts { new, old }),
             outdated_pods: None,
@@ -164,6 +169,7 @@ impl From<Deployment> for WorkloadObject {
             // Neither number includes terminating Pods.
             pods: status.replicas.unwrap_or_default(),
             updated_pods: status.updated_replicas,
+            ready_pods: status.ready_replicas,
             strategy: if spec.paused == Some(true) {
                 Update::Paused
             } else {
@@ -195,6 +201,7 @@ impl From<DaemonSet> for WorkloadObject {
             // therefore no update.
             pods: status.current_number_scheduled,
             updated_pods: status.updated_number_scheduled,
+            ready_pods: Some(status.number_ready),
             strategy: if strategy.type_.as_deref() == Some("OnDelete") {
                 Update::OnDelete
             } else {
@@ -230,6 +237,7 @@ impl From<StatefulSet> for WorkloadObject {
             // `currentRevision` cannot replace these numbers. With `OnDelete`, older controllers never advance it.
             pods: status.replicas,
             updated_pods: status.updated_replicas,
+            ready_pods: status.ready_replicas,
             strategy: if strategy.type_.as_deref() == Some("OnDelete") {
                 Update::OnDelete
             } else if partition > Some(0) {

@@ -8,11 +8,12 @@ use clap::{Args, ValueEnum};
 use kubesup_cluster::port_forward::{KubeconfigOptions, PodSelection};
 use kubesup_lifecycle::control::ControlRequest;
 use kubesup_service::history::ChangeAction;
+use kubesup_settings::names::is_label;
 use kubesup_settings::{HealthCheck, duration};
 use kubesup_state::pod::probes;
 
 use crate::commands::run::ClusterFlags;
-use crate::commands::workload_argument;
+use crate::commands::{overview, workload_argument};
 use crate::display::Width;
 use crate::display::changes::{ACTIONS, ChangeFilter};
 
@@ -27,6 +28,62 @@ pub struct Arguments {
     pub show_output: bool,
     /// The subcommand.
     pub subcommand: Subcommand,
+}
+
+impl Arguments {
+    /// Returns the arguments of a command that runs as a kubectl plugin, and therefore has no local supervisor.
+    pub fn for_plugin(self, program: &'static str) -> Result<Arguments, Vec<String>> {
+        let mut arguments = match (&self.remote, &self.subcommand) {
+            (Some(_), _) | (None, Subcommand::Version | Subcommand::Overview(_)) => self,
+            (None, _) => self.into_overview(KubeconfigOptions::default(), false)?,
+        };
+        if let Subcommand::Overview(overview) = &mut arguments.subcommand {
+            overview.program = program;
+        }
+        Ok(arguments)
+    }
+
+    /// Turns a `status` without Pods into the overview. The error lists the flags that need Pods.
+    pub(super) fn into_overview(
+        self,
+        cluster_options: KubeconfigOptions,
+        all_namespaces: bool,
+    ) -> Result<Arguments, Vec<String>> {
+        let Subcommand::Status { output, watch } = self.subcommand else {
+            return Err(vec![NO_PODS_SELECTED.to_owned()]);
+        };
+        let flags = [
+            ("--watch", watch),
+            ("--show-output", self.show_output),
+            ("--root", self.location.root.is_some()),
+            ("--socket", self.location.socket.is_some()),
+        ];
+        let given = flags.into_iter().filter(|(_, is_given)| *is_given);
+        let mut errors: Vec<_> = given.map(|(flag, _)| needs_pods(flag)).collect();
+        if let Some(name) = &cluster_options.namespace
+            && !is_label(name)
+        {
+            errors.push(format!(
+                "invalid namespace {name:?}: expected lowercase letters, digits and dashes"
+            ));
+        }
+        if !errors.is_empty() {
+            return Err(errors);
+        }
+        let subcommand = Subcommand::Overview(overview::Arguments {
+            cluster_options,
+            all_namespaces,
+            output,
+            program: "kubesup",
+        });
+        Ok(Arguments { subcommand, ..self })
+    }
+}
+
+fn needs_pods(flag: &str) -> String {
+    format!(
+        "{flag} does not apply to the list of workloads; remove the flag, or select a supervisor or Pods"
+    )
 }
 
 /// The location of the control socket.
@@ -62,6 +119,8 @@ pub enum Subcommand {
         /// Whether to print the status again after each change.
         watch: bool,
     },
+    /// List the workloads that use kubesup.
+    Overview(overview::Arguments),
     /// Show the history.
     History {
         /// The output format.
@@ -165,14 +224,38 @@ fn help(exit_status: &str, examples: &[(&str, &str)]) -> String {
     )
 }
 
+const STATUS: &str = "\
+Without Pods or a workload, this command lists the workloads that use kubesup, with their revision
+and state, and prints the next commands for one that needs attention. It reads only the API server.
+In a Pod or next to a local supervisor, it instead shows that supervisor, unless you pass -n or -A.
+
+Exit status of the list: 1 if a workload is Failed, Degraded or Held, 2 if a namespace cannot be
+read, otherwise 0. A workload without the canary is Untracked: only its Pods know their revision.
+
+Exit status for Pods or a supervisor: 0 if ready, 1 if not ready, the latest revision is rejected
+or failed, or a bind blocks new Pods, 2 if a supervisor cannot be queried.
+
+Examples:
+  # Find the workloads that do not run their ConfigMaps, in all namespaces
+  kubesup status -A
+
+  # List the workloads of the namespace shop
+  kubesup status -n shop
+
+  # Compare the Pods of one workload, and show their failing readiness checks
+  kubesup status -n shop deployment/web
+
+  # In a Pod, show the status of its supervisor
+  kubesup status";
+
 #[derive(clap::Subcommand)]
 pub(in crate::commands) enum LiveCommand {
-    /// Show the program's status and any failing readiness checks
-    #[command(after_help = help("0 if ready, 1 if not ready, the latest revision is rejected or failed, or a bind blocks new Pods, 2 if the supervisor cannot be queried", &[
-        ("Show the status of the local supervisor", "kubesup status"),
-        ("Compare several Pods from outside the cluster", "kubesup status -n shop deployment/web"),
-    ]))]
+    /// List the workloads and find a broken one, or show the status of Pods
+    #[command(after_help = STATUS)]
     Status {
+        /// List the workloads of all namespaces
+        #[arg(short = 'A', long, conflicts_with_all = ["pods", "selector", "service"])]
+        all_namespaces: bool,
         /// Print the status again after each change
         #[arg(short, long)]
         watch: bool,
@@ -277,7 +360,7 @@ pub(in crate::commands) struct RemoteFlags {
     /// Service that selects the Pods to query
     #[arg(long, conflicts_with_all = ["root", "socket"])]
     service: Option<String>,
-    /// Namespace of the Pods [default: the namespace of the context]
+    /// Namespace of the Pods or workloads [default: the namespace of the context]
     #[arg(short, long)]
     namespace: Option<String>,
     #[command(flatten)]
@@ -286,6 +369,37 @@ pub(in crate::commands) struct RemoteFlags {
 
 /// The error if a cluster is specified without any Pods.
 pub(in crate::commands) const NO_PODS_SELECTED: &str = "no Pods selected: specify Pod names, a workload such as deployment/web, -l LABELS or --service SERVICE";
+
+impl QueryFlags {
+    /// Returns the arguments of `status`. Without Pods, a flag that selects a cluster or a namespace selects the overview.
+    fn into_status(self, watch: bool, all_namespaces: bool) -> Result<Arguments, Vec<String>> {
+        let arguments = Arguments {
+            location: self.location,
+            remote: None,
+            show_output: self.show_output,
+            subcommand: Subcommand::Status {
+                output: self.output,
+                watch,
+            },
+        };
+        let flags = self.remote;
+        if flags.selector.is_some() || flags.service.is_some() || !flags.pods.is_empty() {
+            let remote = flags.into_target(self.port)?;
+            return Ok(Arguments {
+                remote,
+                ..arguments
+            });
+        }
+        let options = flags.cluster.with_namespace(flags.namespace);
+        if self.port.is_some() {
+            Err(vec![needs_pods("--port")])
+        } else if all_namespaces || options != KubeconfigOptions::default() {
+            arguments.into_overview(options, all_namespaces)
+        } else {
+            Ok(arguments)
+        }
+    }
+}
 
 impl RemoteFlags {
     /// Returns the selected Pods, or `None` for the local supervisor.
@@ -353,11 +467,11 @@ impl LiveCommand {
                     }| { (location, Subcommand::Control { control, timeout }) };
         let mut remote = None;
         let (location, subcommand) = match self {
-            Self::Status { watch, query } => {
-                remote = query.remote.into_target(query.port)?;
-                let output = query.output;
-                (query.location, Subcommand::Status { output, watch })
-            }
+            Self::Status {
+                all_namespaces,
+                watch,
+                query,
+            } => return query.into_status(watch, all_namespaces),
             Self::History {
                 follow,
                 filter,

@@ -1,4 +1,4 @@
-//! Implements the commands for the local supervisor.
+//! Implements the commands for the local supervisor, and dispatches the others that select no Pods.
 
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use super::supervisor::Supervisor;
 use super::{history, probe};
 use crate::commands::failure::{EXIT_FAILURE, Failure, print_error};
 use crate::commands::inspect::print;
+use crate::commands::overview;
 use crate::display::table::ColorMode;
 use crate::display::{Width, name, status};
 
@@ -23,6 +24,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn run(supervisor: &Supervisor, subcommand: Subcommand) -> Result<i32, Failure> {
     match subcommand {
         Subcommand::Status { output, watch } => status(supervisor, output, watch).await,
+        Subcommand::Overview(arguments) => {
+            Box::pin(overview::show(&arguments, &supervisor.process_env)).await
+        }
         Subcommand::History {
             output,
             follow,

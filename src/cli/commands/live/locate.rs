@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use kubesup_cluster::client::{self, ClientError};
+use kubesup_cluster::port_forward::{self, KubeconfigOptions};
 use kubesup_os::control_socket::{self, SupervisorConnection};
 use kubesup_settings::{Key, Layer, load};
 
@@ -11,14 +13,52 @@ use crate::{ProcessEnv, inputs};
 /// The table of Unix sockets in this network namespace.
 const SOCKETS: &str = "/proc/net/unix";
 
-/// Connects to the supervisor. The error includes a suggested fix.
+/// The variable that names the supervisor's settings file, which can set the root directory.
+const SETTINGS_FILE_VARIABLE: &str = "KUBESUP_CONFIG";
+
+/// The reason why a command has no supervisor to connect to. The message includes a suggested fix.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LocateError {
+    #[error("cannot connect to {}: {}", .0.display(), .1)]
+    Connect(PathBuf, std::io::Error),
+    /// No supervisor responds in these directories.
+    #[error(
+        "cannot find a running supervisor in {}: set --root, or run this command with kubectl exec",
+        .0.join(", ")
+    )]
+    NotFound(Vec<String>),
+    /// Each of these flags selects one supervisor.
+    #[error("found several supervisors; select one with {}", .0.join(" or "))]
+    Several(Vec<String>),
+}
+
+/// Returns whether the command runs on a user's machine: nothing indicates a Pod or a local supervisor, and a kubeconfig
+/// exists. In a Pod, `kubesup status` can be a probe, which must fail without the supervisor.
+pub(super) async fn is_workstation(location: &SocketLocation, process_env: &ProcessEnv) -> bool {
+    let environment = &process_env.environment;
+    let expects_supervisor = *location != SocketLocation::default()
+        || environment.contains_key(&Key::Root.environment_name())
+        || environment.contains_key(SETTINGS_FILE_VARIABLE)
+        || client::is_in_cluster(environment);
+    !expects_supervisor
+        && matches!(
+            find(location, process_env).await,
+            Err(LocateError::NotFound(_))
+        )
+        && !matches!(
+            port_forward::local_target(&KubeconfigOptions::default(), environment),
+            Err(ClientError::Environment { .. })
+        )
+}
+
+/// Connects to the supervisor.
 pub(super) async fn find(
     location: &SocketLocation,
     process_env: &ProcessEnv,
-) -> Result<SupervisorConnection, String> {
+) -> Result<SupervisorConnection, LocateError> {
     if let Some(socket) = &location.socket {
         let found = control_socket::connect(socket).await;
-        return found.map_err(|error| format!("cannot connect to {}: {error}", socket.display()));
+        return found.map_err(|error| LocateError::Connect(socket.clone(), error));
     }
     let variable = process_env.environment.get(&Key::Root.environment_name());
     let explicit_root = location
@@ -51,14 +91,8 @@ pub(super) async fn find(
     if !found.is_empty() {
         return single(found);
     }
-    let searched: Vec<_> = roots
-        .iter()
-        .map(|root| root.display().to_string())
-        .collect();
-    Err(format!(
-        "cannot find a running supervisor in {}: set --root, or run this command with kubectl exec",
-        searched.join(", ")
-    ))
+    let searched = roots.iter().map(|root| root.display().to_string());
+    Err(LocateError::NotFound(searched.collect()))
 }
 
 fn split(
@@ -76,17 +110,14 @@ async fn in_root(root: &Path) -> Vec<SupervisorConnection> {
     if here.is_empty() { fallback } else { here }
 }
 
-fn single(found: Vec<SupervisorConnection>) -> Result<SupervisorConnection, String> {
+fn single(found: Vec<SupervisorConnection>) -> Result<SupervisorConnection, LocateError> {
     let paths: Vec<_> = found
         .iter()
         .map(|found| format!("--socket {}", found.path.display()))
         .collect();
     match <[_; 1]>::try_from(found) {
         Ok([only]) => Ok(only),
-        Err(_) => Err(format!(
-            "found several supervisors; select one with {}",
-            paths.join(" or ")
-        )),
+        Err(_) => Err(LocateError::Several(paths)),
     }
 }
 
@@ -98,7 +129,7 @@ fn roots(process_env: &ProcessEnv) -> (Vec<PathBuf>, Vec<PathBuf>) {
         Some(PathBuf::from(&value.text))
     };
     let from_file = environment
-        .get("KUBESUP_CONFIG")
+        .get(SETTINGS_FILE_VARIABLE)
         .and_then(|file| root(inputs::settings_file(Path::new(file)).0));
     let local = environment.get("XDG_RUNTIME_DIR");
     let all = [

@@ -34,7 +34,7 @@ impl Supervisor {
     ) -> Result<Response, Failure> {
         let found = locate::find(&self.location, &self.process_env)
             .await
-            .map_err(Failure::Query)?;
+            .map_err(|error| Failure::Query(error.to_string()))?;
         let headers = RequestHeaders {
             last_event_id,
             disclosure: self.disclosure,
