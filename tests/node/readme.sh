@@ -21,6 +21,7 @@ set -euo pipefail
 . "$here/readme/leader.sh"
 . "$here/readme/guide.sh"
 . "$here/readme/adopt.sh"
+. "$here/readme/undo.sh"
 
 test_example() {
   local command steps pids page=examples/demo/README.md#run-it-in-a-cluster
@@ -44,7 +45,7 @@ test_example() {
 prepare_node
 serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
 # The longest tests go first. They mostly wait near their end, and the others use that time.
-[ $# -gt 0 ] || set -- adopt leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily directory secret kinds udp \
+[ $# -gt 0 ] || set -- undo adopt leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily directory secret kinds udp \
   hang tutorial project_guides project leader_release password file_environments chart_token unknown_annotation \
   renewal key_on_disk project_token key crash example experiment
 # shellcheck disable=SC2034 # The condition of `await` uses it.

@@ -106,6 +106,23 @@ fn assert_release_is_cheap(world: &mut World, replaced: usize) {
 }
 
 #[test]
+fn only_member_that_must_fall_back_reads_history() {
+    let mut world = large(DOZEN);
+    for edit in [New, Newer, Old] {
+        world.change(Change::Edit(edit));
+        world.within(90, |it| it.all_run(edit) && it.group().stable == it.group().target);
+    }
+    world.change(Change::Edit(Unhealthy));
+    world.within(120, |it| it.group().failure().is_some() && it.all_run(Old));
+    assert!(world.log.history_readers.is_empty());
+
+    let newcomer = world.pods.len();
+    world.change(Change::Scale(DOZEN.replicas + 1));
+    world.within(90, |it| it.pods.len() > newcomer && it.all_run(Old));
+    assert_eq!(world.log.history_readers, [newcomer].into());
+}
+
+#[test]
 #[ignore = "needs seconds of CPU time: run make test-exhaustive"]
 fn group_of_250_rolls_out_cheaply() {
     let mut world = large(Setup {

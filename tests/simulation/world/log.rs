@@ -34,6 +34,8 @@ pub struct Log {
     pub requests: usize,
     /// Each Pod that received the EndpointSlices of the group from a watch, or in a survey.
     pub slice_readers: BTreeSet<usize>,
+    /// Each Pod that requested the stored copy or the older revisions, other than to add a revision.
+    pub history_readers: BTreeSet<usize>,
     /// Each Pod that received the workload from a watch, once for each update.
     pub workload_updates: Vec<usize>,
     /// The number of Events of all kinds that the Pods would write, if the timeline is enabled.
