@@ -210,10 +210,9 @@ impl Cli {
             Cli::Rollout(command) => Invocation::Client(command.into_command()),
             Cli::Diff(arguments) => Invocation::Client(Command::Diff(arguments)),
             Cli::Live(command) => {
-                let arguments = command.into_arguments()?;
-                let is_version = arguments.subcommand == live::arguments::Subcommand::Version;
-                if is_plugin && arguments.remote.is_none() && !is_version {
-                    return Err(vec![live::arguments::NO_PODS_SELECTED.to_owned()]);
+                let mut arguments = command.into_arguments()?;
+                if is_plugin {
+                    arguments = arguments.for_plugin(PLUGIN)?;
                 }
                 Invocation::Client(Command::Live(Box::new(arguments)))
             }
@@ -644,10 +643,10 @@ mod tests {
             PodSelection::Pods(vec!["a".to_owned(), "b".to_owned()])
         );
         for words in [
-            "kubesup status -n shop",
+            "kubesup history -n shop",
             "kubesup history a -f",
             "kubesup status a --root x",
-            "/usr/bin/kubectl-kubesup status",
+            "/usr/bin/kubectl-kubesup history",
         ] {
             assert_eq!(parse_line(words).expect_err(words).len(), 1, "{words}");
         }

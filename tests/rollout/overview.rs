@@ -344,6 +344,34 @@ fn overview_has_each_kind_and_worst_container() {
 }
 
 #[test]
+#[ignore = "needs an API server: run make test"]
+#[expect(clippy::disallowed_methods, reason = "kubesup is a child of the test")]
+fn plugin_shows_overview_and_suggests_its_own_name() {
+    use std::os::unix::process::CommandExt as _;
+
+    let namespace = Namespace::new(ApiServer::shared());
+    let mut project = Project::new("web");
+    project.fail("rejected", "the check failed");
+    project.create(&namespace);
+    let kubeconfig = namespace.server.kubeconfig(User::Admin);
+    let run = |flags: &[&str]| {
+        let mut plugin = Kubesup::builder().subcommand();
+        plugin
+            .arg0("kubectl-kubesup")
+            .env("KUBECONFIG", &kubeconfig);
+        let output = plugin.arg("status").args(flags).output().expect("output");
+        String::from_utf8(output.stderr).expect("text")
+    };
+    let log = run(&[]);
+    assert!(log.starts_with("No workload in namespace default"), "{log}");
+    let log = run(&["-n", &namespace.name]);
+    assert!(
+        log.contains("\n  kubectl kubesup rollout undo -n "),
+        "{log}"
+    );
+}
+
+#[test]
 fn flags_for_pods_are_usage_errors() {
     for (flags, text) in [
         (&["-A", "-w"][..], "--watch does not apply to the list"),
