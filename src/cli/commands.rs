@@ -2,6 +2,7 @@
 
 pub mod adopt;
 pub mod check;
+mod command_line;
 pub mod config;
 mod container;
 pub mod copy;
@@ -16,6 +17,8 @@ pub mod leader;
 pub mod live;
 mod local_inputs;
 pub mod overview;
+mod pod_references;
+mod pod_settings;
 pub mod rbac;
 pub mod recipes;
 pub mod render;

@@ -72,9 +72,8 @@ impl Workloads {
         }
     }
 
-    /// Returns a clause for an error message that lists the workloads that use kubesup, in the syntax of the commands.
-    pub async fn suggestion(&self) -> String {
-        let namespace = &self.namespace;
+    /// Returns the matching workloads in the syntax of the commands, and whether every list has succeeded.
+    pub async fn select(&self, matches: impl Fn(&WorkloadObject) -> bool) -> (Vec<String>, bool) {
         let (mut names, mut is_complete) = (Vec::new(), true);
         for kind in [
             WorkloadKind::Deployment,
@@ -83,11 +82,18 @@ impl Workloads {
         ] {
             let list = |page| async move { with_timeout(self.list(kind, &page)).await };
             let listing = for_each_page(ListParams::default(), list, |objects| {
-                let groups = objects.iter().filter(|object| uses_kubesup(&object.pod));
-                names.extend(groups.map(|object| argument(&object.workload.reference)));
+                let matching = objects.iter().filter(|object| matches(object));
+                names.extend(matching.map(|object| argument(&object.workload.reference)));
             });
             is_complete &= listing.await.is_ok();
         }
+        (names, is_complete)
+    }
+
+    /// Returns a clause for an error message that lists the workloads that use kubesup, in the syntax of the commands.
+    pub async fn suggestion(&self) -> String {
+        let namespace = &self.namespace;
+        let (mut names, is_complete) = self.select(|object| uses_kubesup(&object.pod)).await;
         if names.is_empty() && is_complete {
             return format!("no workload in namespace {namespace} uses kubesup");
         }

@@ -621,6 +621,17 @@ impl Group {
         }
     }
 
+    /// Returns the revision that an undo should restore, if new Pods cannot start with `latest`. The revision before
+    /// `latest` can have the same mistake.
+    pub fn undo_destination(&self, latest: ConfigMapRevisionId) -> Option<ConfigMapRevisionId> {
+        let cannot_start = latest == self.stable && self.starts.failure.is_some();
+        if cannot_start && !self.starts.is_last_discarded {
+            self.starts.last
+        } else {
+            None
+        }
+    }
+
     /// Returns whether a member has observed the failed target as stable.
     pub fn is_failure_disputed(&self) -> bool {
         let disputes = |row: &Row| row.disputes_failure && row.revision == self.target;

@@ -330,6 +330,16 @@ impl Rollback {
 impl fmt::Display for Rollback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = match self {
+            // The failure can be that of a later edit, which this Pod has never tried.
+            Rollback::Failed {
+                failed,
+                fallback,
+                error: error @ RevisionError::InRollout { .. },
+            } => {
+                format!(
+                    "the rollout failed: {error}; rolling back from revision {failed} to revision {fallback}"
+                )
+            }
             Rollback::Failed {
                 failed,
                 fallback,

@@ -141,10 +141,16 @@ const COMMANDS: &[(&str, Mode)] = &[
         "kubesup rollout status deployment/web",
         Mode::Skip(NEEDS_NODE),
     ),
-    ("kubesup rollout history deployment/web", Mode::Skip(NEEDS_NODE)),
-("kubesup rollout undo deployment/web", Mode::Skip(NEEDS_NODE)),
-("kubesup diff -k web", Mode::Skip(NEEDS_NODE)),
-("kubesup rbac ", Mode::Cluster),
+    (
+        "kubesup rollout history deployment/web",
+        Mode::Skip(NEEDS_NODE),
+    ),
+    (
+        "kubesup rollout undo deployment/web",
+        Mode::Skip(NEEDS_NODE),
+    ),
+    ("kubesup diff -k web", Mode::Skip(NEEDS_NODE)),
+    ("kubesup rbac ", Mode::Cluster),
     ("kubesup leader transfer ", Mode::Cluster),
     (
         "kubesup rollout status deployment/haproxy ",
@@ -154,7 +160,7 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup status demo-0", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup status -l ", Mode::Skip(NEEDS_PORT_FORWARD)),
     ("kubesup history --service ", Mode::Skip(NEEDS_PORT_FORWARD)),
-("kubesup status", Mode::Skip(NEEDS_NODE)),
+    ("kubesup status", Mode::Skip(NEEDS_NODE)),
     (
         "kubectl apply -f manifests/components/role-label/policy.yaml",
         Mode::ClusterDry,

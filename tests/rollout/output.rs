@@ -177,9 +177,9 @@ fn failure_starts_with_program_error_only_for_permitted_caller() {
                 "Changed: a.toml (greeting) in ConfigMap demo-config.",
                 "All 2 Pods run the previous configuration, and new Pods start with it.",
                 &format!(
-                    "To see the edit, run kubesup rollout history {workload} --revision {latest}."
+                    "Run kubesup rollout history {workload} --revision {latest} to see the edit."
                 ),
-                &format!("Fix the ConfigMap, or revert it with kubesup rollout undo {workload}."),
+                &format!("Fix the ConfigMap, or run kubesup rollout undo {workload} to revert it."),
                 &format!(
                     "If the cause was temporary, run kubesup rollout retry {workload} to try the edit again."
                 ),

@@ -1,9 +1,10 @@
 //! Tests `kubesup rollout history` and `undo` with running members.
 
+use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
 
 use super::assert_outcome;
-use super::group::Group;
+use super::group::{Group, STATE};
 use super::large::SUCCESS;
 
 impl Group {
@@ -141,9 +142,7 @@ fn group_without_canary_has_no_history() {
         (json!("canary"), "does not exist"),
     ] {
         if mode == "canary" {
-            group
-                .namespace
-                .delete::<k8s_openapi::api::core::v1::ConfigMap>(super::STATE);
+            group.namespace.delete::<ConfigMap>(STATE);
         }
         group.annotations["kubesup.dev/rollout"] = mode;
         group.deploy(1);

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Command, Stdio};
 
+use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -171,6 +172,50 @@ fn writes_nothing_without_known_revision_consent_or_permission() {
     );
     assert_outcome(&denied, 2, "/second: 403 forbidden");
     assert_eq!(versions(), before);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn names_other_workloads_that_use_changed_config_map() {
+    let (mut old, new) = (content("old"), content("new"));
+    old["first"] = new["first"].clone();
+    let mut group = Group::recorded_and_applied(&[&old, &new]);
+    let volume = |name| json!([{"name": "a", "configMap": {"name": name}}]);
+    for (name, annotations, volumes) in [
+        ("mounts", json!({}), volume("second")),
+        ("names", json!({"kubesup.dev/files": "second"}), Value::Null),
+        ("unaffected", json!({}), volume("first")),
+    ] {
+        (group.annotations, group.volumes) = (annotations, volumes);
+        let mut other = group.deployment(1);
+        other["metadata"]["name"] = json!(name);
+        group.namespace.put::<Deployment>(other);
+    }
+    let warning = "also changes the configuration of deployment/mounts, deployment/names\n";
+    assert_outcome(&group.operate(&["undo"]), 1, warning);
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn group_flag_selects_container() {
+    let (old, new) = (content("old"), content("new"));
+    let group = Group::recorded_and_applied(&[&old, &new]);
+    let container = |name| json!({"name": name, "image": "demo", "command": ["kubesup", "run", "--group", name, "--", "true"]});
+    let mut deployment = group.deployment(0);
+    deployment["spec"]["template"]["spec"]["containers"] =
+        json!([container("other"), container("default")]);
+    group.namespace.put::<Deployment>(deployment);
+    assert_outcome(
+        &group.operate(&["undo", "--yes"]),
+        1,
+        "kubesup.demo.other.rollout does not exist",
+    );
+    assert_outcome(
+        &group.operate(&["undo", "--yes", "--group", "default"]),
+        0,
+        "restored",
+    );
+    assert_eq!(group.content(), old);
 }
 
 #[test]

@@ -155,7 +155,10 @@ impl<'a> Checkout<'a> {
             result => result?,
         };
         let flags = arguments.workload_flags(self.reference.clone());
-        let revisions = Revisions::read(target, workload, &flags, process_env).await?;
+        let own = (&self.settings.service, &self.settings.group);
+        let has_same_group = |it: &Settings| (&it.service, &it.group) == own;
+        let revisions =
+            Revisions::read(target, workload, has_same_group, &flags, process_env).await?;
         let mut comparison = Comparison::new(self.revision(&revisions).await?, &revisions);
         comparison.add_template(&self.user.subject.pod, &revisions.workload);
         for (name, wanted) in &self.secrets {

@@ -1,19 +1,19 @@
 //! Connects to the cluster of the service group that `kubesup leader` or `kubesup rollout` acts on.
 
 use clap::Args;
-use k8s_openapi::api::core::v1::Pod;
-use kubesup_check::{CheckInput, ResolvedPod, Rule, Subject};
+
 use kubesup_cluster::port_forward::{self, ClusterTarget, KubeconfigOptions};
 use kubesup_cluster::workload::{self, Workloads};
 use kubesup_cluster::{client, timeouts::Timeouts};
 use kubesup_rollout::{ErrorKind, RolloutError, WorkloadRef};
-use kubesup_settings::{Key, Layer, Layers, Origin, Settings, load, printable};
-use kubesup_state::PodIdentity;
+use kubesup_settings::{Key, Layer, Origin, Settings, printable};
 
+use super::command_line::{cluster_flags, flag};
 use super::failure::Failure;
 use super::inspect::{LivePod, in_cluster};
+use super::pod_settings::PodSettings;
 use super::run::ClusterFlags;
-use super::{container, workload_argument};
+use super::workload_argument;
 use crate::{ProcessEnv, StartError, inputs};
 
 /// The flags that select a service group.
@@ -52,7 +52,7 @@ pub(super) struct WorkloadFlags {
     /// Namespace of the workload [default: the namespace of the context]
     #[arg(short, long)]
     pub(super) namespace: Option<String>,
-    /// Group name [default: the group in the Pod template]
+    /// Group name, which also selects among several containers that run kubesup [default: the first group in the Pod template]
     #[arg(long)]
     pub(super) group: Option<String>,
 }
@@ -64,20 +64,12 @@ impl WorkloadFlags {
 
     /// Returns the command line of another `kubesup rollout` command for the same workload.
     pub(super) fn command(&self, verb: &str) -> String {
-        let options = self.cluster_options();
-        let kubeconfig = options.kubeconfig.map(|it| it.display().to_string());
-        let mut words = vec![format!("kubesup rollout {verb}")];
-        for (flag, value) in [
-            ("--kubeconfig", &kubeconfig),
-            ("--context", &options.context),
-            ("-n", &options.namespace),
-            ("--group", &self.group),
-        ] {
-            let value = value.as_deref().and_then(|it| shlex::try_quote(it).ok());
-            words.extend(value.map(|it| format!("{flag} {}", printable::line(&it))));
-        }
-        words.push(workload::argument(&self.workload));
-        words.join(" ")
+        let (name, cluster) = (
+            workload::argument(&self.workload),
+            cluster_flags(&self.cluster_options()),
+        );
+        let group = flag("--group", self.group.as_ref());
+        printable::line(&format!("kubesup rollout {verb} {name}{cluster}{group}")).into_owned()
     }
 }
 
@@ -137,47 +129,6 @@ impl GroupTarget {
             Failure::Query(reason) => Failure::Query(format!("{reason} (server: {})", self.server)),
             other => other,
         }
-    }
-}
-
-/// The settings in a Pod's manifest. Ignores the image and the caller's environment.
-pub(super) struct PodSettings(ResolvedPod);
-
-impl PodSettings {
-    pub(super) fn of(pod: Pod) -> PodSettings {
-        let subject = Subject::in_cluster(pod, None);
-        let layers = Layers {
-            below_pod: vec![load::defaults()],
-            above_pod: container::read(&subject).layers,
-        };
-        let resolved = kubesup_check::resolve_pod(&CheckInput {
-            subject: &subject,
-            identity: &PodIdentity::default(),
-            layers: &layers,
-            unknown_variables: &[],
-        });
-        PodSettings(resolved)
-    }
-
-    /// Returns the settings, unless they are invalid.
-    pub(super) fn parsed(self) -> Option<Settings> {
-        self.0.settings
-    }
-
-    /// Returns the names of the annotations and variables that are unknown or have an invalid value.
-    pub(super) fn invalid_keys(self) -> Vec<String> {
-        let findings = self.0.findings.into_iter();
-        let invalid = findings.filter(|it| it.rule == Rule::Setting);
-        invalid.filter_map(|it| it.key).collect()
-    }
-
-    fn get(&self, key: Key) -> Option<&str> {
-        let setting = self
-            .0
-            .effective
-            .iter()
-            .find(|setting| setting.key == key.name())?;
-        Some(&setting.value)
     }
 }
 

@@ -71,7 +71,7 @@ function changeCell(change, {inFailure, running, first}) {
   const errors =
     result.errors.length > 0 && disclosure(change.health ? 'Reason' : 'Error', firstLines(result.errors), !isRepeated);
   if (change.action === 'roll_back') {
-    return [el('div', null, revision ? ['Revision ', code(revision), ' failed'] : change.cause), errors];
+    return [el('div', null, revision ? ['Revision ', code(revision), ' was rolled back'] : change.cause), errors];
   }
   if (change.restores_revision) {
     const restored = revision ? ['revision ', code(revision)] : 'the previous files';

@@ -110,14 +110,16 @@ fn only_member_that_must_fall_back_reads_history() {
     let mut world = large(DOZEN);
     for edit in [New, Newer, Old] {
         world.change(Change::Edit(edit));
-        world.within(90, |it| it.all_run(edit) && it.group().stable == it.group().target);
+        world.within(90, |it| {
+            it.all_run(edit) && it.group().stable == it.group().target
+        });
     }
     world.change(Change::Edit(Unhealthy));
     world.within(120, |it| it.group().failure().is_some() && it.all_run(Old));
     assert!(world.log.history_readers.is_empty());
 
     let newcomer = world.pods.len();
-    world.change(Change::Scale(DOZEN.replicas + 1));
+    world.change(Change::Scale(13));
     world.within(90, |it| it.pods.len() > newcomer && it.all_run(Old));
     assert_eq!(world.log.history_readers, [newcomer].into());
 }

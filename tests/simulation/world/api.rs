@@ -297,9 +297,12 @@ impl World {
         self.log.writes += usize::from(is_write(&request));
         self.log.requests += 1;
         self.history.requested_at = self.now;
-if matches!(request, Request::StoredCopy(_) | Request::Predecessors { .. }) {
-self.log.history_readers.insert(index);
-}
+        if matches!(
+            request,
+            Request::StoredCopy(_) | Request::Predecessors { .. }
+        ) {
+            self.log.history_readers.insert(index);
+        }
         Ok(match (request, self.access_of(index)) {
             (_, Access::Unreachable) => return Err(error(ErrorKind::Unknown)),
             (

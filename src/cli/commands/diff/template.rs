@@ -7,17 +7,8 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kubesup_settings::keys::ANNOTATION_PREFIX;
-use serde_json::{Value, json};
 
-/// The fields of a Pod's spec that refer to a ConfigMap or a Secret, with that kind.
-const REFERENCES: [(&str, &str); 6] = [
-    ("configMap", "ConfigMap"),
-    ("configMapRef", "ConfigMap"),
-    ("configMapKeyRef", "ConfigMap"),
-    ("secret", "Secret"),
-    ("secretRef", "Secret"),
-    ("secretKeyRef", "Secret"),
-];
+use crate::commands::pod_references;
 
 /// A description that can be printed, and a value that is only compared.
 type Part<'a> = (String, Option<&'a str>);
@@ -51,28 +42,17 @@ fn parts(pod: &Pod) -> BTreeSet<Part<'_>> {
             ));
         }
     }
-    add_references(&json!(pod.spec), &mut parts);
+    // The name of a package's ConfigMap ends in the hash of its templates.
+    for (kind, name) in pod_references::of(pod) {
+        parts.insert((format!("{kind:?} {name}"), None));
+    }
     parts
-}
-
-/// Adds the ConfigMaps and Secrets. The name of a package's ConfigMap ends in the hash of its templates.
-fn add_references(value: &Value, parts: &mut BTreeSet<Part<'_>>) {
-    for item in value.as_array().into_iter().flatten() {
-        add_references(item, parts);
-    }
-    for (field, item) in value.as_object().into_iter().flatten() {
-        let name = item.get("name").or(item.get("secretName"));
-        if let Some((_, kind)) = REFERENCES.iter().find(|(it, _)| it == field)
-            && let Some(name) = name.and_then(Value::as_str)
-        {
-            parts.insert((format!("{kind} {name}"), None));
-        }
-        add_references(item, parts);
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn pod(check: &str, package: &str, mode: Option<i32>) -> Pod {

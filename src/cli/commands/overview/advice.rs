@@ -3,11 +3,13 @@
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
+use kubesup_cluster::port_forward::KubeconfigOptions;
 use kubesup_cluster::workload;
 use kubesup_settings::printable;
 
 use super::Arguments;
 use super::row::Row;
+use crate::commands::command_line::{cluster_flags, flag};
 use crate::commands::group_target::GroupName;
 
 /// Returns the escaped advice for the first of the most severe rows, or `None` if no workload needs attention.
@@ -16,18 +18,21 @@ pub(super) fn next_commands(rows: &[Row<'_>], arguments: &Arguments) -> Option<S
     let row = broken().min_by_key(|it| Reverse(it.condition.state()))?;
     let (condition, program) = (&row.condition, arguments.program);
     let name = workload::argument(&row.object.workload.reference);
-    let cluster = cluster_flags(arguments, row.namespace());
-    let rollout = |command: &str| format!("{program} rollout {command} {cluster} {name}");
-    let pods = format!("{program} status {cluster} {name}");
+    let cluster = cluster_flags(&KubeconfigOptions {
+        namespace: Some(row.namespace().to_owned()),
+        ..arguments.cluster_options.clone()
+    });
+    let rollout = |command: &str| format!("{program} rollout {command}{cluster} {name}");
+    let pods = format!("{program} status{cluster} {name}");
     let (purpose, commands) = match (&row.other_group, condition.bad_edit) {
         // The other commands act on the first container that runs kubesup.
         (Some(GroupName { service, group }), _) => {
             let flags = format!("{cluster} --service {service} --group {group}");
-            let status = format!("{program} rollout status {flags}");
+            let status = format!("{program} rollout status{flags}");
             ("To inspect the group of its other container", vec![status])
         }
         (None, Some(edit)) => {
-            let to = (edit.undo_to).map_or_default(|it| format!(" --to-revision {it}"));
+            let to = flag("--to-revision", edit.undo_to);
             let history = format!("{} --revision {}", rollout("history"), edit.revision);
             let undo = format!("{}{to}", rollout("undo"));
             ("To see the edit and then undo it", vec![history, undo])
@@ -48,20 +53,4 @@ pub(super) fn next_commands(rows: &[Row<'_>], arguments: &Arguments) -> Option<S
         let _ = writeln!(text, "  {}", printable::line(&command));
     }
     Some(text)
-}
-
-/// Returns the flags that select the overview's cluster and this namespace, quoted for a shell.
-fn cluster_flags(arguments: &Arguments, namespace: &str) -> String {
-    let options = &arguments.cluster_options;
-    let file = options.kubeconfig.as_ref().map(|it| it.to_string_lossy());
-    let flags = [
-        ("--kubeconfig", file.as_deref()),
-        ("--context", options.context.as_deref()),
-        ("-n", Some(namespace)),
-    ];
-    let words = flags
-        .into_iter()
-        .filter_map(|(flag, value)| Some([flag, value?]));
-    // Quoting fails only for a NUL, which no argument or name can contain.
-    shlex::try_join(words.flatten()).unwrap_or_default()
 }

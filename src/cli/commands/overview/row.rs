@@ -3,15 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Container, Pod};
-use kubesup_check::{Manifests, subjects};
 use kubesup_cluster::inventory::{GroupLookup, Inventory};
 use kubesup_cluster::workload::WorkloadObject;
 use kubesup_rollout::{Update, WorkloadRef};
 use kubesup_settings::Settings;
 
 use super::condition::{Condition, Reason, State};
-use crate::commands::group_target::{GroupName, PodSettings};
+use crate::commands::group_target::GroupName;
+use crate::commands::pod_settings::PodSettings;
 use crate::commands::rollout::condition::of_group;
 
 /// The row of a workload.
@@ -56,10 +55,9 @@ struct Index<'a> {
 
 impl<'a> Index<'a> {
     fn row(&self, object: &'a WorkloadObject) -> Option<Row<'a>> {
-        let pods = pod_for_each_supervisor(&object.pod).into_iter().enumerate();
-        let rows = pods.map(|(position, pod)| {
-            let invalid_keys = PodSettings::of(pod.clone()).invalid_keys();
-            let settings = PodSettings::of(pod).parsed();
+        let containers = PodSettings::of_each_supervisor(&object.pod).enumerate();
+        let rows = containers.map(|(position, settings)| {
+            let (invalid_keys, settings) = (settings.invalid_keys(), settings.parsed());
             let condition = self.condition(object, settings.as_ref(), &invalid_keys);
             let other_group = match settings {
                 Some(Settings {
@@ -143,31 +141,6 @@ impl<'a> Index<'a> {
             ),
         }
     }
-}
-
-/// Returns a copy of the Pod for each container that runs kubesup, without the other such containers.
-fn pod_for_each_supervisor(pod: &Pod) -> Vec<Pod> {
-    let subjects = subjects(std::slice::from_ref(pod), &Manifests::default(), None);
-    let Ok(subjects) = subjects else {
-        return vec![pod.clone()];
-    };
-    let names: Vec<_> = subjects
-        .iter()
-        .filter_map(|it| it.container.clone())
-        .collect();
-    let pods = subjects.into_iter().map(|mut subject| {
-        let stays = |it: &Container| {
-            subject.container.as_ref() == Some(&it.name) || !names.contains(&it.name)
-        };
-        if let Some(spec) = &mut subject.pod.spec {
-            spec.containers.retain(stays);
-            if let Some(containers) = &mut spec.init_containers {
-                containers.retain(stays);
-            }
-        }
-        subject.pod
-    });
-    pods.collect()
 }
 
 fn invalid_settings(keys: &[String]) -> String {

@@ -64,8 +64,8 @@ Examples:
   # Wait in a pipeline until a release is complete
   kubesup rollout status deployment/web --wait --timeout 15m
 
-  # Tell a failure from a timeout
-  kubesup rollout status deployment/web --wait --timeout 15m -o json | jq -r .reason";
+  # Print the result as a document, whose reason tells a failure from a timeout
+  kubesup rollout status deployment/web --wait --timeout 15m -o json";
 
 const RETRY: &str = "\
 Exit status: 0 on success or if the rollout has not failed, 1 if no member has joined,

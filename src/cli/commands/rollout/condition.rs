@@ -111,13 +111,9 @@ fn of_verdict(report: &Report, stuck_pod: Option<StuckPod>) -> Condition {
             (_, None) => with_progress(Reason::EditFailed),
         },
         Verdict::CannotStart(revision, failure) => Condition {
-            // The previous stable revision can have the same mistake.
             bad_edit: Some(BadEdit {
                 revision,
-                undo_to: match group.map(|it| &it.starts) {
-                    Some(starts) if !starts.is_last_discarded => starts.last,
-                    _ => None,
-                },
+                undo_to: group.and_then(|it| it.undo_destination(latest)),
             }),
             ..Condition::new(
                 Reason::NewPodsCannotStart,

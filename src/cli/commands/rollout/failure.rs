@@ -1,8 +1,5 @@
 //! Describes a failed change: the program's own error, the outcome, and what the Pods run now.
 
-use std::path::Path;
-
-use kubesup_cluster::port_forward::KubeconfigOptions;
 use kubesup_cluster::workload;
 use kubesup_rollout::{
     Cause, ConfigMapRevisionId, Event, Failure, Group, Load, Outcome, RECOVERY_STEPS, Row, Verdict,
@@ -15,6 +12,7 @@ use super::progress::quote;
 use super::reason::Reason;
 use super::report::Report;
 use super::unready::{Blocked, Condition, UnreadyPod};
+use crate::commands::command_line::{cluster_flags, flag};
 
 /// The advice after a failure that can come from an image and a live file that do not match.
 const LIVE_FILE_ADVICE: [&str; 2] = [
@@ -419,18 +417,12 @@ fn undo_advice(report: &Report, revision: ConfigMapRevisionId) -> Vec<String> {
     let (Some(group), Some(_)) = (group, report.owner.object()) else {
         return vec!["Fix or revert the ConfigMap.".to_owned()];
     };
-    let destination = match group.starts.last {
-        // New Pods cannot start with the stable revision, and its predecessor can be untested too.
-        Some(started) if report.latest.id() == group.stable && !group.starts.is_last_discarded => {
-            format!(" --to-revision {started}")
-        }
-        _ => String::new(),
-    };
+    let destination = flag("--to-revision", group.undo_destination(report.latest.id()));
     let selection = group_arguments(report, group);
     vec![
-        format!("To see the edit, run kubesup rollout history{selection} --revision {revision}."),
+        format!("Run kubesup rollout history{selection} --revision {revision} to see the edit."),
         format!(
-            "Fix the ConfigMap, or revert it with kubesup rollout undo{selection}{destination}."
+            "Fix the ConfigMap, or run kubesup rollout undo{selection}{destination} to revert it."
         ),
     ]
 }
@@ -451,23 +443,6 @@ fn workload_argument(report: &Report, group: &Group) -> String {
         }
         _ => flags,
     }
-}
-
-/// Repeats the caller's flags, without which a suggested command could change a workload in another namespace.
-fn cluster_flags(options: &KubeconfigOptions) -> String {
-    let kubeconfig = options.kubeconfig.as_deref().and_then(Path::to_str);
-    [
-        flag("-n", options.namespace.as_deref()),
-        flag("--context", options.context.as_deref()),
-        flag("--kubeconfig", kubeconfig),
-    ]
-    .concat()
-}
-
-/// Returns a space and the flag with its quoted value, or nothing without a value.
-fn flag(name: &str, value: Option<&str>) -> String {
-    let value = value.and_then(|it| shlex::try_quote(it).ok());
-    value.map_or_default(|value| format!(" {name} {value}"))
 }
 
 /// Returns the [`cause_lines`] of a failure in the state, which can outlive the Pod and its log.
@@ -537,20 +512,6 @@ fn edited(changes: Option<&[ChangedKeys]>, group: &Group) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn suggested_commands_repeat_cluster_flags() {
-        assert_eq!(cluster_flags(&KubeconfigOptions::default()), "");
-        let options = KubeconfigOptions {
-            kubeconfig: Some("my config".into()),
-            context: Some("prod".to_owned()),
-            namespace: Some("shop".to_owned()),
-        };
-        assert_eq!(
-            cluster_flags(&options),
-            " -n shop --context prod --kubeconfig 'my config'"
-        );
-    }
 
     #[test]
     fn cause_appears_once() {

@@ -9,6 +9,7 @@ use super::changed_keys::{self, ChangedKeys};
 use super::progress::print_failure;
 use super::revisions::Revisions;
 use super::timeline::{Item, SelectError, Selected, State};
+use crate::commands::command_line::flag;
 use crate::commands::failure::{Failure, exit_code};
 use crate::commands::group_target::WorkloadFlags;
 use crate::commands::live::arguments::Output;
@@ -132,7 +133,14 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
                 row.revision
             ));
         }
-        lines.push(format!("To undo the edit:  {}", command("undo")));
+        let destination = flag(
+            "--to-revision",
+            revisions.group.undo_destination(row.revision),
+        );
+        lines.push(format!(
+            "To undo the edit:  {}{destination}",
+            command("undo")
+        ));
         print_failure(&lines);
     }
     Ok(0)

@@ -18,8 +18,9 @@ use super::reason::Reason;
 use super::step::{Obstacle, Step};
 use super::unready::UnreadyPod;
 use super::window;
-use crate::commands::group_target::{GroupFlags, PodSettings};
+use crate::commands::group_target::GroupFlags;
 use crate::commands::live::arguments::Output;
+use crate::commands::pod_settings::PodSettings;
 use crate::display::table::{ColorMode, plain, table};
 
 /// A group's rollout, compared with the live ConfigMaps and the workload.

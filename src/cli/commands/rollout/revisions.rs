@@ -9,7 +9,8 @@ use super::selected::SelectedGroup;
 use super::timeline::Timeline;
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
-use crate::commands::group_target::{self, GroupName, GroupTarget, PodSettings, WorkloadFlags};
+use crate::commands::group_target::{self, GroupName, GroupTarget, WorkloadFlags};
+use crate::commands::pod_settings::PodSettings;
 
 /// The revisions of a workload's group, and the objects that they were read from.
 pub(in crate::commands) struct Revisions {
@@ -33,7 +34,8 @@ impl Revisions {
         let reading = async {
             let workloads = Workloads::new(target.client.clone(), &target.namespace);
             let workload = workloads.find(&flags.workload).await?;
-            Revisions::read(&target, workload, flags, process_env).await
+            let has_group = |it: &Settings| Some(&it.group) == flags.group.as_ref();
+            Revisions::read(&target, workload, has_group, flags, process_env).await
         };
         let revisions = Box::pin(reading)
             .await
@@ -41,15 +43,21 @@ impl Revisions {
         Ok((target, revisions))
     }
 
-    /// Reads the revisions of a workload. Fails with [`Failure::Unsuccessful`] if it has no history.
+    /// Reads the revisions of the container whose settings match, or otherwise of the first that runs kubesup. Fails with
+    /// [`Failure::Unsuccessful`] if it has no history.
     pub(in crate::commands) async fn read(
         target: &GroupTarget,
         workload: WorkloadObject,
+        matches: impl Fn(&Settings) -> bool,
         flags: &WorkloadFlags,
         process_env: &ProcessEnv,
     ) -> Result<Revisions, Failure> {
         let reference = &workload.workload.reference;
-        let Some(settings) = PodSettings::of(workload.pod.clone()).parsed() else {
+        let all: Vec<_> = PodSettings::of_each_supervisor(&workload.pod)
+            .map(PodSettings::parsed)
+            .collect();
+        let matching = all.iter().flatten().find(|it| matches(it));
+        let Some(settings) = matching.or(all.first().and_then(Option::as_ref)).cloned() else {
             return Err(Failure::Unsuccessful(format!(
                 "cannot read the history of {}: its Pod template has invalid settings; run kubesup check on its \
                  manifest, or restore the previous template with kubectl rollout undo",

@@ -28,8 +28,9 @@ use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
-use crate::commands::group_target::{self, GroupFlags, GroupName, GroupTarget, PodSettings};
+use crate::commands::group_target::{self, GroupFlags, GroupName, GroupTarget};
 use crate::commands::live::{self, Disclosure, Query, without_hidden_end};
+use crate::commands::pod_settings::PodSettings;
 use crate::display::changes::parse_history;
 
 /// The time that a report waits for the response of a Pod.

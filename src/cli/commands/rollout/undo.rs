@@ -4,18 +4,25 @@
 
 mod guard;
 
-use std::io::{self, Write as _};
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal as _, Write as _};
 
+use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::rollout::RestoreError;
-use kubesup_cluster::workload;
+use kubesup_cluster::workload::{self, WorkloadObject, Workloads};
 use kubesup_os::blocking::Blocking;
 use kubesup_rollout::ConfigMapRevision;
+use kubesup_settings::{ObjectKind, truncate};
+use kubesup_state::rbac;
 
+use super::attention::MAX_LISTED;
 use super::progress::print_text;
 use super::revisions::Revisions;
 use crate::commands::failure::{Failure, exit_code, print_error};
 use crate::commands::group_target::WorkloadFlags;
 use crate::commands::live::output::{color_mode, print_escaped};
+use crate::commands::pod_references;
+use crate::commands::pod_settings::PodSettings;
 use crate::display::diff;
 use crate::{ProcessEnv, StartError};
 
@@ -85,7 +92,13 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
     }
     let tested = rollout.test_restore(live, wanted).await;
     tested.map_err(|error| target.name_server(error.into()))?;
-    for warning in warnings(&revisions, wanted) {
+    let workloads = Workloads::new(target.client.clone(), &target.namespace);
+    let is_affected = |other: &WorkloadObject| {
+        other.workload.reference != arguments.flags.workload && uses_any(&other.pod, &changed)
+    };
+    // An undo does not need the permission to list workloads.
+    let (others, _is_complete) = workloads.select(is_affected).await;
+    for warning in warnings(&revisions, wanted, others) {
         print_error(&format!("warning: {warning}"));
     }
     let question = format!(
@@ -121,10 +134,28 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
     Ok(0)
 }
 
-/// Returns what the user should know in addition to the diff.
-fn warnings(revisions: &Revisions, wanted: &ConfigMapRevision) -> Vec<String> {
+/// Returns whether a Pod mounts one of these ConfigMaps, reads a variable from it, or names it in a setting.
+fn uses_any(pod: &Pod, config_maps: &BTreeSet<&String>) -> bool {
+    let of_spec = pod_references::of(pod).into_iter();
+    let of_spec =
+        of_spec.filter_map(|(kind, name)| (kind == ObjectKind::ConfigMap).then_some(name));
+    let settings = PodSettings::of_each_supervisor(pod).filter_map(PodSettings::parsed);
+    let of_settings = settings.flat_map(|it| rbac::names(&it, ObjectKind::ConfigMap));
+    of_spec
+        .chain(of_settings)
+        .any(|name| config_maps.contains(&name))
+}
+
+/// Returns the consequences that the diff does not show. `others` are the other workloads that use a changed ConfigMap.
+fn warnings(revisions: &Revisions, wanted: &ConfigMapRevision, others: Vec<String>) -> Vec<String> {
     let (group, workload) = (&revisions.group, &revisions.workload.workload);
     let mut warnings = Vec::new();
+    if !others.is_empty() {
+        warnings.push(format!(
+            "the undo also changes the configuration of {}",
+            truncate::list(others.into_iter(), MAX_LISTED)
+        ));
+    }
     if group
         .stable_template
         .is_some_and(|it| it.id != workload.template)
@@ -155,7 +186,7 @@ async fn confirm(question: &str) -> bool {
     // The connection to the API server needs this thread for its pings.
     let mut reading = Blocking::spawn_or_run("answer", || io::stdin().lines().next()?.ok());
     let answer = reading.wait().await.and_then(Result::ok).flatten();
-    if answer.is_none() || !io::IsTerminal::is_terminal(&io::stdin()) {
+    if answer.is_none() || !io::stdin().is_terminal() {
         let _ = writeln!(io::stderr());
     }
     answer.is_some_and(|it| ["y", "yes"].contains(&it.trim().to_lowercase().as_str()))

@@ -7,7 +7,7 @@ use kubesup_check::Subject;
 use kubesup_settings::printable;
 use kubesup_state::pod::probes::Probes;
 
-use crate::commands::group_target::PodSettings;
+use crate::commands::pod_settings::PodSettings;
 
 /// Returns the length of the members' window and its cause, if the window exceeds the setting of this Pod template.
 pub(super) fn explain(length: Duration, template: &Pod) -> Option<String> {
