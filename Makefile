@@ -179,6 +179,9 @@ bench: build-optimized ## Measure one Pod and one rollout [PART=start] [COMPARE=
 bench-inputs: build ## Measure adopt, check, render and init with large inputs [ONLY=check]
 	tests/benches/scaling.py $(binaries)/kubesup $(if $(ONLY),--only $(ONLY))
 
+bench-overview: build-optimized ## Compare the time of kubesup status -A with that of kubectl [N=500]
+	tests/benches/overview.py $(optimized) $(if $(N),--workloads $(N))
+
 fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [PART=canary]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
 	@$(require)

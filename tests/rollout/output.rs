@@ -494,7 +494,7 @@ fn stalled_undo_advises_revert_of_file() {
                 "This Pod template last worked with revision {revision} of the ConfigMaps. Revert them too."
             ),
             LIVE_FILE_ADVICE,
-            "kubectl rollout undo restores a file only if you passed it to kubesup init with --template.",
+            "kubectl rollout undo restores only the Pod template, and kubesup rollout undo only the ConfigMaps.",
         ],
         "{outcome:?}"
     );

@@ -6,7 +6,7 @@ tutorial=docs/tutorial.md
 test_project() {
   local before typo=README.md#make-a-typo
   enter_project project
-  assert_block_count README.md 11
+  assert_block_count README.md 12
   run_commands README.md#deploy-your-file 1
   assert_response Hello
   send_requests
@@ -23,6 +23,11 @@ test_project() {
   [ "$(project_containers && project_pids)" = "$before" ] || fail "an edit replaced a Pod or restarted a program"
   assert_only_successes
   pass "project: the README's nginx reloads an edit, and rejects a typo. $(count_requests)"
+
+  expect 1 "$(commands_of README.md#undo-the-edit 1 | sed -n 1p)" 'deployment/web .* Failed'
+  run_lines "$(commands_of README.md#undo-the-edit 1 | sed 1d)"
+  expect 0 "kubesup rollout status deployment/web --wait"
+  pass "project: the README's commands undo the typo"
 
   (
     forward_port "$(commands_of README.md#inspect-a-pod 1)"

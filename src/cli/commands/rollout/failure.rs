@@ -17,7 +17,7 @@ use crate::commands::command_line::{cluster_flags, flag};
 /// The advice after a failure that can come from an image and a live file that do not match.
 const LIVE_FILE_ADVICE: [&str; 2] = [
     "If an image and a live file depend on each other, apply and revert them together.",
-    "kubectl rollout undo restores a file only if you passed it to kubesup init with --template.",
+    "kubectl rollout undo restores only the Pod template, and kubesup rollout undo only the ConfigMaps.",
 ];
 
 /// Returns the escaped lines of the failure message, or `None` unless the rollout has failed.

@@ -15,7 +15,6 @@ use kubesup_rollout::ConfigMapRevision;
 use kubesup_settings::{ObjectKind, truncate};
 use kubesup_state::rbac;
 
-use super::attention::MAX_LISTED;
 use super::progress::print_text;
 use super::revisions::Revisions;
 use crate::commands::failure::{Failure, exit_code, print_error};
@@ -25,6 +24,9 @@ use crate::commands::pod_references;
 use crate::commands::pod_settings::PodSettings;
 use crate::display::diff;
 use crate::{ProcessEnv, StartError};
+
+/// Maximum number of workloads that a warning names.
+const MAX_WORKLOADS: usize = 10;
 
 const HELP: &str = "\
 Without --to-revision, the command restores the stable revision if the latest edit has failed or is
@@ -153,7 +155,7 @@ fn warnings(revisions: &Revisions, wanted: &ConfigMapRevision, others: Vec<Strin
     if !others.is_empty() {
         warnings.push(format!(
             "the undo also changes the configuration of {}",
-            truncate::list(others.into_iter(), MAX_LISTED)
+            truncate::list(others.into_iter(), MAX_WORKLOADS)
         ));
     }
     if group
