@@ -170,7 +170,7 @@ fn failure_starts_with_program_error_only_for_permitted_caller() {
             "{outcome:?}"
         );
         let (latest, namespace) = (&group.latest, &group.namespace.name);
-        let workload = format!("deployment/demo -n {namespace}");
+        let workload = format!("-n {namespace} deployment/demo");
         assert_eq!(
             lines[3..],
             [

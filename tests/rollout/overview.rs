@@ -70,7 +70,7 @@ fn row_follows_edits_of_running_group() {
     assert_eq!(
         rejected.log,
         format!(
-            "\ndeployment/demo needs attention. To see the edit and then undo it, run:\n  \
+            "\ndeployment/demo in namespace {namespace} needs attention. To see the edit and then undo it, run:\n  \
              kubesup rollout history -n {namespace} deployment/demo --revision {bad}\n  \
              kubesup rollout undo -n {namespace} deployment/demo\n"
         )
@@ -277,7 +277,7 @@ fn each_condition_has_reason_and_agrees_with_rollout_status() {
     assert_outcome(
         &table,
         1,
-        "13 workloads need attention, first deployment/cannot-start.",
+        "13 workloads need attention, first deployment/cannot-start in namespace ",
     );
     assert_outcome(
         &table,
@@ -390,8 +390,8 @@ fn flags_for_pods_are_usage_errors() {
 #[test]
 #[ignore = "needs an API server, root and Debian programs: run make test-system"]
 fn status_without_arguments_depends_on_where_it_runs() {
-    let test = "rollout::overview::status_without_arguments_depends_on_where_it_runs";
-    in_own_network_with_the_api_server(test, || {
+    let name = "rollout::overview::status_without_arguments_depends_on_where_it_runs";
+    in_own_network_with_the_api_server(name, || {
         let namespace = Namespace::new(ApiServer::shared());
         Project::new("web").create(&namespace);
         let text = std::fs::read_to_string(namespace.server.kubeconfig(User::Admin));

@@ -53,7 +53,7 @@ fn only_pod_of_deployment_is_not_restarted() {
         "was not applied: the change to port in app.conf needs a restart",
     );
     let namespace = &group.namespace.name;
-    let advice = format!("run kubectl rollout restart deployment/demo -n {namespace}.");
+    let advice = format!("run kubectl rollout restart -n {namespace} deployment/demo.");
     assert_outcome(&outcome, 1, &advice);
     group.expect_journal(0, &["old"]);
 

@@ -61,7 +61,7 @@ fn history_outlives_all_pods_and_only_revert_skips_canary() {
 
     let output = group.undo(&[], &ids[1]);
     assert!(output.contains("-greeting = \"second\""), "{output}");
-    assert!(output.contains("Git still has the edit"), "{output}");
+    assert!(output.contains("Git still has it"), "{output}");
     let revert = group.wait("3m");
     assert_outcome(&revert, 0, "skips the canary");
     assert_eq!(group.running(), ["first"; 2]);

@@ -93,9 +93,9 @@ fn restores_file_that_exceeds_annotation_limit() {
     let group = Group::recorded(&[&old, &new]);
     group.apply(&new, CLIENT_SIDE);
     assert_eq!(group.operate(&["undo", "--yes"]).code, Some(0));
-    assert!(group.content() == old);
+    assert_eq!(revision_of(&group.content()), revision_of(&old));
     group.apply(&new, CLIENT_SIDE);
-    assert!(group.content() == new);
+    assert_eq!(revision_of(&group.content()), revision_of(&new));
 }
 
 #[test]

@@ -160,7 +160,7 @@ impl<'a> Checkout<'a> {
         let revisions =
             Revisions::read(target, workload, has_same_group, &flags, process_env).await?;
         let mut comparison = Comparison::new(self.revision(&revisions).await?, &revisions);
-        comparison.add_template(&self.user.subject.pod, &revisions.workload);
+        comparison.add_template(&self.user.subject.pod, &revisions);
         for (name, wanted) in &self.secrets {
             let live = access::read::<Secret>(target.client.clone(), &target.namespace, name).await;
             comparison.add_secret(name, wanted, live.map(|it| it.as_ref().map(secret_content)));

@@ -69,7 +69,7 @@ impl WorkloadFlags {
             cluster_flags(&self.cluster_options()),
         );
         let group = flag("--group", self.group.as_ref());
-        printable::line(&format!("kubesup rollout {verb} {name}{cluster}{group}")).into_owned()
+        printable::line(&format!("kubesup rollout {verb}{cluster} {name}{group}")).into_owned()
     }
 }
 

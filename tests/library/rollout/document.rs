@@ -83,8 +83,8 @@ fn reason_tells_timeout_from_failure() {
     );
     let (new, namespace) = (revision("new"), &group.namespace.name);
     let advice = format!(
-        "Run kubesup rollout history deployment/demo -n {namespace} --revision {new} to see the edit.\n\
-         Fix the ConfigMap, or run kubesup rollout undo deployment/demo -n {namespace} to revert it.\n"
+        "Run kubesup rollout history -n {namespace} deployment/demo --revision {new} to see the edit.\n\
+         Fix the ConfigMap, or run kubesup rollout undo -n {namespace} deployment/demo to revert it.\n"
     );
     assert!(outcome.log.contains(&advice), "{outcome:?}");
     assert!(group.run(&["status"]).stdout.contains(&advice));

@@ -85,7 +85,9 @@ fn check_permissions(readable: &Namespace<'_>, partial: &Namespace<'_>) {
             [states(&outcome, "Healthy"), states(&outcome, "Unknown")],
             [1, 1]
         );
-        let error = format!("cannot read namespace bank: 403 forbidden; grant list on {missing}\n");
+        let error = format!(
+            "cannot read namespace bank: 403 forbidden; grant list on {missing}, or select another namespace with -n\n"
+        );
         assert_outcome(&outcome, 2, &error);
         assert_outcome(
             &outcome,

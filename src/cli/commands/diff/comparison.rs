@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::access::AccessError;
-use kubesup_cluster::workload::WorkloadObject;
+
 use kubesup_rollout::{Blob, ConfigMapRevision, ConfigMapRevisionId, Contents, Load, Row};
 use kubesup_settings::{printable, truncate};
 
@@ -145,15 +145,15 @@ impl Comparison {
     }
 
     /// Compares the checkout's Pod template with the workload.
-    pub(super) fn add_template(&mut self, checkout: &Pod, workload: &WorkloadObject) {
-        let parts = template::differences(checkout, &workload.pod);
+    pub(super) fn add_template(&mut self, checkout: &Pod, revisions: &Revisions) {
+        let parts = template::differences(checkout, &revisions.workload.pod);
         if !parts.is_empty() {
             let text = format!(
                 "The Pod template differs in {}. kubectl diff has the details",
                 list(parts)
             );
             self.add(Outcome::Different, text);
-        } else if workload.pod_counts.is_none_or(|counts| counts.old > 0) {
+        } else if revisions.is_updating {
             let text = "The rolling update to the current Pod template has not finished";
             self.add(Outcome::Different, text.to_owned());
         }

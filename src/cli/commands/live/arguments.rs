@@ -229,8 +229,11 @@ Without Pods or a workload, this command lists the workloads that use kubesup, w
 and state, and prints the next commands for one that needs attention. It reads only the API server.
 In a Pod or next to a local supervisor, it instead shows that supervisor, unless you pass -n or -A.
 
-Exit status of the list: 1 if a workload is Failed, Degraded or Held, 2 if a namespace cannot be
-read, otherwise 0. A workload without the canary is Untracked: only its Pods know their revision.
+A workload needs attention if a change has Failed, if a change is Held until you decide, or if it
+is Degraded for another reason. It is Untracked if it stores no rollout state in the cluster.
+
+Exit status of the list: 2 if a namespace cannot be read, 1 if a workload needs attention,
+otherwise 0.
 
 Exit status for Pods or a supervisor: 0 if ready, 1 if not ready, the latest revision is rejected
 or failed, or a bind blocks new Pods, 2 if a supervisor cannot be queried.

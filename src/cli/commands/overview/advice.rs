@@ -43,9 +43,10 @@ pub(super) fn next_commands(rows: &[Row<'_>], arguments: &Arguments) -> Option<S
             vec![rollout("status"), pods],
         ),
     };
+    let namespace = row.namespace();
     let subject = match broken().count() {
-        1 => format!("{name} needs attention"),
-        count => format!("{count} workloads need attention, first {name}"),
+        1 => format!("{name} in namespace {namespace} needs attention"),
+        count => format!("{count} workloads need attention, first {name} in namespace {namespace}"),
     };
     let mut text = format!("\n{subject}. {purpose}, run:\n");
     for command in commands {

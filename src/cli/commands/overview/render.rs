@@ -119,16 +119,15 @@ pub(super) fn errors(inventories: &[Inventory]) -> Vec<String> {
         names.extend(inventory.namespace.as_deref());
     }
     let message = |(resources, names): (&[String], Vec<&str>)| {
-        let (scope, alternative) = match names.as_slice() {
-            [] => (
-                "all namespaces".to_owned(),
-                ", or select a namespace with -n",
-            ),
-            [name] => (format!("namespace {name}"), ""),
-            names => (format!("namespaces {}", names.join(", ")), ""),
+        let (scope, which) = match names.as_slice() {
+            [] => ("all namespaces".to_owned(), "a"),
+            [name] => (format!("namespace {name}"), "another"),
+            names => (format!("namespaces {}", names.join(", ")), "another"),
         };
         let resources = resources.join(", ");
-        format!("cannot read {scope}: 403 forbidden; grant list on {resources}{alternative}")
+        format!(
+            "cannot read {scope}: 403 forbidden; grant list on {resources}, or select {which} namespace with -n"
+        )
     };
     namespaces.into_iter().map(message).collect()
 }

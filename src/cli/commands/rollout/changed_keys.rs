@@ -58,11 +58,11 @@ pub(super) fn between(before: &ConfigMapRevision, after: &ConfigMapRevision) -> 
             .flatten()
             .flat_map(|it| it.keys())
             .collect();
-        let changed = keys.into_iter().filter_map(|key| {
+        let differing = keys.into_iter().filter_map(|key| {
             let [old, new] = sides.map(|data| data?.get(key));
             (old != new).then(|| (key.clone(), describe(key, old, new)))
         });
-        let (keys, labels) = changed.unzip();
+        let (keys, labels) = differing.unzip();
         changes.push(ChangedKeys {
             config_map: name.clone(),
             keys,

@@ -439,7 +439,7 @@ fn workload_argument(report: &Report, group: &Group) -> String {
     match read.or(group.workload.as_ref()) {
         // Any member can write a name to the state, so a command must not contain arbitrary text.
         Some(reference) if is_name(&reference.name) => {
-            format!(" {}{flags}", workload::argument(reference))
+            format!("{flags} {}", workload::argument(reference))
         }
         _ => flags,
     }

@@ -19,9 +19,10 @@ use crate::display::{self, diff};
 use crate::{ProcessEnv, StartError};
 
 const HELP: &str = "\
-The list has the stable revisions, with the oldest first. It ends with the content of the
-ConfigMaps, even if that revision has failed or is still rolling out. The cause is the annotation
-kubernetes.io/change-cause of the ConfigMap, or the tool that has written it.
+A revision is one version of the workload's ConfigMaps. The list has the revisions that the Pods
+have run, with the oldest first. Its last row is the latest edit, even if that edit has failed or
+is still rolling out. The cause is the annotation kubernetes.io/change-cause of the ConfigMap, or
+the tool that has written it.
 
 Exit status: 0 on success, 1 if the workload has no history or lacks the revision, 2 if the history
 cannot be read.
@@ -170,7 +171,7 @@ fn text(rows: &[Row<'_>], output: Output, color: ColorMode) -> String {
             State::CannotStart | State::Failed => Tone::Error,
         };
         let changes = row.changes.as_deref().unwrap_or_default();
-        let changed = match output {
+        let keys = match output {
             Output::Wide => changed_keys::all(changes),
             _ => changed_keys::summary(changes),
         };
@@ -179,7 +180,7 @@ fn text(rows: &[Row<'_>], output: Output, color: ColorMode) -> String {
             plain(row.time.unwrap_or_default()),
             cell(&display::name(row.state), tone),
             plain(&row.pods.to_string()),
-            plain(&changed),
+            plain(&keys),
             plain(&printable::one_line(row.cause.unwrap_or_default())),
         ]
     };

@@ -2,7 +2,7 @@
 
 use kubesup_cluster::rollout::{ErrorKind, GroupRollout, LiveConfigMaps};
 use kubesup_cluster::workload::{self, WorkloadObject, Workloads};
-use kubesup_rollout::{Group, MemberSummary, WorkloadRef};
+use kubesup_rollout::{Group, MemberSummary, Wait, WorkloadRef};
 use kubesup_settings::Settings;
 
 use super::selected::SelectedGroup;
@@ -20,6 +20,8 @@ pub(in crate::commands) struct Revisions {
     pub(in crate::commands) rollout: GroupRollout,
     pub(in crate::commands) group: Group,
     pub(in crate::commands) members: Vec<MemberSummary>,
+    /// Whether a Pod may still have a previous Pod template.
+    pub(in crate::commands) is_updating: bool,
     pub(in crate::commands) live: LiveConfigMaps,
     pub(in crate::commands) timeline: Timeline,
 }
@@ -97,7 +99,11 @@ impl Revisions {
             (&live.revision, live.origin()),
             &verdict,
         );
+        // A paused Deployment counts as an update, even without old Pods.
+        let is_updating = matches!(report.summary.waiting, Some(Wait::Update(..)))
+            && workload.pod_counts.is_none_or(|counts| counts.old > 0);
         Ok(Revisions {
+            is_updating,
             workload,
             settings,
             rollout: selected.rollout,

@@ -29,10 +29,11 @@ use crate::{ProcessEnv, StartError};
 const MAX_WORKLOADS: usize = 10;
 
 const HELP: &str = "\
-Without --to-revision, the command restores the stable revision if the latest edit has failed or is
-still rolling out, and otherwise the revision before it. It shows the diff, and asks before it
-writes the ConfigMaps with your credentials. It changes no Secret, no Pod template and nothing in
-Git, so revert the edit there too.
+Without --to-revision, the command undoes the latest edit: it restores the row above the last in
+kubesup rollout history. If that edit is still rolling out, this aborts its rollout.
+
+The command shows the diff, and asks before it writes the ConfigMaps with your credentials. It
+changes no Secret, no Pod template and nothing in Git.
 
 Exit status: 0 on success, 1 if nothing was restored, 2 if a request has failed.
 
@@ -126,7 +127,7 @@ async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32,
         lines.push(format!("configmap/{config_map} {result}"));
     }
     lines.push(
-        "Git still has the edit. Revert it there too, or the next apply repeats it.".to_owned(),
+        "If the edit came from Git, Git still has it. Revert it there, or the next apply repeats it.".to_owned(),
     );
     let status = arguments.flags.command("status");
     lines.push(format!(
