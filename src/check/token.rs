@@ -25,7 +25,7 @@ const ROOT_GROUP: i64 = 0;
 const ROOT_ONLY_VOLUME: &str = "volumes: [{name: token, projected: {defaultMode: 0400, sources: [\
     {serviceAccountToken: {path: token, expirationSeconds: 3607}}, \
     {configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 0444}]}}, \
-    {downwardAPI: {items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace}}]}}]}}]";
+    {downwardAPI: {items: [{path: namespace, mode: 0444, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]}}]}}]";
 
 pub(crate) fn findings(target: &Target<'_>) -> Option<Finding> {
     let subject = target.subject;

@@ -65,7 +65,7 @@ volumes:
     projected:
       sources:
         - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
-        - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+        - downwardAPI: {items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]}
 {{- end -}}
 
 {{/* Returns the volumes and the mounts of kubesup's root directory, for an image that includes kubesup. */}}

@@ -53,7 +53,7 @@ spec:
             sources:
               - serviceAccountToken: {path: token, expirationSeconds: 3607}
               - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt, mode: 0444}]}
-              - downwardAPI: {items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace}}]}
+              - downwardAPI: {items: [{path: namespace, mode: 0444, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]}
 ---
 apiVersion: v1
 kind: Service

@@ -14,7 +14,7 @@
                   name: kube-root-ca.crt
                   items: [{key: ca.crt, path: ca.crt, mode: 0444}]
               - downwardAPI:
-                  items: [{path: namespace, mode: 0444, fieldRef: {fieldPath: metadata.namespace} }]
+                  items: [{path: namespace, mode: 0444, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace} }]
 {{/if}}
 {{#if (eq token "private")}}
         - name: {{prefix}}token
@@ -27,5 +27,5 @@
             sources:
               - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
               - downwardAPI:
-                  items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace} }]
+                  items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace} }]
 {{/if}}
