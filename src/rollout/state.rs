@@ -595,6 +595,25 @@ impl Group {
         Some(revision)
     }
 
+    /// Returns whether a revision has last worked with another Pod template than this one, as far as the state records that.
+    pub fn worked_with_other_template(
+        &self,
+        revision: ConfigMapRevisionId,
+        template: TemplateId,
+    ) -> bool {
+        if revision == self.stable {
+            return self.stable_template.is_some_and(|it| it.id != template);
+        }
+        let mut rows = self.rows.values();
+        let current = rows.find(|row| row.template == Some(template));
+        match (self.previous, current.and_then(|row| row.template_hash)) {
+            (Some((previous, context)), Some(hash)) if previous == revision => {
+                context.template != Some(hash)
+            }
+            _ => false,
+        }
+    }
+
     /// Returns the state of a member's revision, as users see it. An older edit that was never applied has none.
     pub fn revision_state(&self, row: Row) -> Option<&'static str> {
         let is_target = row.revision == self.target;

@@ -7,7 +7,8 @@ use super::group::Group;
 use super::recorded::content;
 use super::{assert_outcome, format};
 use crate::support::api_server::User;
-use crate::support::kubesup::{Outcome, command_with_stdin};
+use crate::support::kubesup::{Outcome, command, command_with_stdin};
+use crate::support::package::TestDir;
 
 impl Group {
     /// Compares the Pods with a checkout that has the Deployment, a ConfigMap with this greeting, and other objects.
@@ -75,6 +76,12 @@ fn compares_with_pods_instead_of_config_maps() {
     assert_outcome(&rejected, 1, "+greeting = \"refused\"");
     assert_outcome(&group.diff("old", &[]), 0, "which has failed");
 
+    group.container["env"] = json!([{"name": "MODE", "value": "fast"}]);
+    assert_outcome(
+        &group.diff("old", &[]),
+        1,
+        "differs in the variable MODE of demo.",
+    );
     group.container["image"] = json!("demo:2");
     assert_outcome(&group.diff("old", &[]), 1, "differs in the image of demo");
     group.deploy(2);
@@ -116,11 +123,33 @@ fn uses_cluster_for_config_map_that_checkout_lacks() {
     let group = Group::recorded_and_applied(&[&stable]);
     let mut objects = [group.deployment(0), config_map("first", &stable["first"])];
     let revision = format!("the checkout has revision {}", format::revision_of(&stable));
-    assert_outcome(&group.diff_as(User::Admin, &objects), 0, &revision);
+    let partial = group.diff_as(User::Admin, &objects);
+    assert_outcome(&partial, 0, &revision);
+    assert_outcome(&partial, 0, "The checkout lacks ConfigMap second,");
+    assert_outcome(
+        &group.diff_as(User::Admin, &objects[..1]),
+        2,
+        "lacks ConfigMap first, second,",
+    );
 
     objects[0]["metadata"]["name"] = json!("new");
     let created = group.diff_as(User::Admin, &objects);
     assert_outcome(&created, 1, "The workload does not exist");
     assert_outcome(&created, 1, "+greeting = \"old\"");
     assert_outcome(&group.diff_as(User::Admin, &objects[1..]), 2, "kubesup: ");
+}
+
+#[test]
+fn rejects_kustomization_without_build() {
+    let dir = TestDir::new();
+    dir.write("web/kustomization.yaml", "resources: []");
+    let (top, web) = (
+        dir.path().display().to_string(),
+        dir.path().join("web").display().to_string(),
+    );
+    for flags in [&["-f", &web][..], &["-R", "-f", &top]] {
+        let outcome = command(&[&["diff"], flags].concat(), &[]);
+        assert_outcome(&outcome, 2, "/web with -f: it has a kustomization; use -k");
+    }
+    assert_outcome(&command(&["diff"], &[]), 64, "--kustomize");
 }

@@ -176,13 +176,10 @@ fn failure_starts_with_program_error_only_for_permitted_caller() {
             [
                 "Changed: a.toml (greeting) in ConfigMap demo-config.",
                 "All 2 Pods run the previous configuration, and new Pods start with it.",
-                &format!(
-                    "Run kubesup rollout history {workload} --revision {latest} to see the edit."
-                ),
-                &format!("Fix the ConfigMap, or run kubesup rollout undo {workload} to revert it."),
-                &format!(
-                    "If the cause was temporary, run kubesup rollout retry {workload} to try the edit again."
-                ),
+                "Fix or revert the ConfigMap.",
+                &format!("See the edit: kubesup rollout history {workload} --revision {latest}"),
+                &format!("Undo it: kubesup rollout undo {workload}"),
+                &format!("Retry it, if the cause was temporary: kubesup rollout retry {workload}"),
             ]
         );
         assert!(!outcome.log.contains("<hidden"), "{outcome:?}");

@@ -339,7 +339,7 @@ fn overview_has_each_kind_and_worst_container() {
         ]
     );
     let name = &namespace.name;
-    let next = format!("status --context test -n {name} --service exporter --group default\n");
+    let next = format!("status -n {name} --context test --service exporter --group default\n");
     assert_outcome(&outcome, 1, &next);
 }
 

@@ -589,7 +589,7 @@ fn failed_edit_does_not_hide_rejected_secret() {
     group.set_secret("password = 'right'");
     group.start(2);
     group.edit("wrong");
-    assert_outcome(&group.wait("3m"), 1, "Fix the ConfigMap, or revert it");
+    assert_outcome(&group.wait("3m"), 1, "Fix or revert the ConfigMap");
     group.set_secret("password = 'wrong'");
     group.expect_status("Another change failed on demo-");
     assert_outcome(&group.wait("3m"), 1, "/tls");

@@ -69,7 +69,7 @@ fn history_outlives_all_pods_and_only_revert_skips_canary() {
     group.undo(&["--to-revision", &ids[0]], &ids[0]);
     assert_outcome(&group.wait("3m"), 0, "waiting for the canary");
     assert_eq!(group.running(), ["old"; 2]);
-    let cause = format!("kubesup rollout undo --to-revision {}", ids[0]);
+    let cause = format!("undo to revision {}", ids[0]);
     assert_eq!(group.history("cause")[4], cause);
 }
 
@@ -98,6 +98,37 @@ fn undo_aborts_rollout_and_clears_failed_edit() {
     group.undo(&[], &stable);
     assert_outcome(&group.wait("3m"), 0, SUCCESS);
     assert_eq!(group.history("revision"), json!([stable]));
+}
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn warns_about_pod_template_only_until_it_is_restored() {
+    let warns = |group: &Group| {
+        group
+            .operate(&["undo"])
+            .log
+            .contains("another Pod template")
+    };
+    let mut group = Group::new(1);
+    let first = group.annotations.clone();
+    group.annotations["example.com/release"] = json!("2");
+    group.deploy(1);
+    group.edit("new");
+    assert!(warns(&group));
+    group.expect_start(1, "new");
+    group.remove(0);
+    group.finish_update();
+    group.settle("Complete", "new");
+    assert!(warns(&group));
+
+    group.annotations = first;
+    group.deploy(1);
+    assert!(!warns(&group));
+    group.expect_start(2, "new");
+    group.remove(1);
+    group.finish_update();
+    group.settle("Complete", "new");
+    assert!(!warns(&group));
 }
 
 #[test]

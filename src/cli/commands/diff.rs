@@ -38,6 +38,12 @@ pub async fn diff(arguments: Arguments, process_env: ProcessEnv) -> Result<i32, 
 }
 
 async fn execute(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {
+    if let Some(directory) = arguments.unbuilt_kustomization() {
+        return Err(Failure::Query(format!(
+            "cannot compare {} with -f: it has a kustomization; use -k instead",
+            directory.display()
+        )));
+    }
     let target = group_target::connect(&arguments.cluster_options(), process_env).await?;
     let (objects, users) = load(arguments, &target.namespace)?;
     let index = ObjectIndex::new(&objects);
@@ -159,7 +165,8 @@ impl<'a> Checkout<'a> {
         let has_same_group = |it: &Settings| (&it.service, &it.group) == own;
         let revisions =
             Revisions::read(target, workload, has_same_group, &flags, process_env).await?;
-        let mut comparison = Comparison::new(self.revision(&revisions).await?, &revisions);
+        let missing = self.read_missing(&revisions).await?;
+        let mut comparison = Comparison::new(&self.config_maps, missing, &revisions);
         comparison.add_template(&self.user.subject.pod, &revisions);
         for (name, wanted) in &self.secrets {
             let live = access::read::<Secret>(target.client.clone(), &target.namespace, name).await;
@@ -168,21 +175,15 @@ impl<'a> Checkout<'a> {
         Ok(comparison)
     }
 
-    /// Returns the revision after an apply, which keeps the ConfigMaps that the checkout lacks.
-    async fn revision(&self, revisions: &Revisions) -> Result<ConfigMapRevision, Failure> {
+    /// Reads the ConfigMaps that the Pods would use, and that the checkout lacks. An apply keeps those.
+    async fn read_missing(&self, revisions: &Revisions) -> Result<Contents, Failure> {
         let of_template = rbac::names(&revisions.settings, ObjectKind::ConfigMap);
         let of_image =
             (revisions.group.config_maps.iter()).filter(|name| !of_template.contains(name));
-        let mut kept = rbac::names(self.settings, ObjectKind::ConfigMap);
-        kept.extend(of_image.cloned());
-        kept.retain(|name| !self.config_maps.contains_key(name));
-        let mut contents = revisions
-            .rollout
-            .read_config_maps(&kept)
-            .await?
-            .contents()
-            .clone();
-        contents.extend(self.config_maps.clone());
-        Ok(ConfigMapRevision::new(contents))
+        let mut names = rbac::names(self.settings, ObjectKind::ConfigMap);
+        names.extend(of_image.cloned());
+        names.retain(|name| !self.config_maps.contains_key(name));
+        let missing = revisions.rollout.read_config_maps(&names).await?;
+        Ok(missing.contents().clone())
     }
 }

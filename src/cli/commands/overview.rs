@@ -6,15 +6,23 @@ mod render;
 mod row;
 
 use std::io::Write as _;
+use std::time::Duration;
+
+use condition::Reason;
 
 use kubesup_cluster::inventory::Inventory;
 use kubesup_cluster::port_forward::KubeconfigOptions;
 
 use super::failure::{EXIT_FAILURE, EXIT_QUERY_FAILED, Failure, print_error};
-use super::group_target;
+use super::group_target::{self, GroupTarget};
 use super::live::arguments::Output;
 use super::live::output::{color_mode, document, print_escaped};
 use crate::ProcessEnv;
+
+/// How long the overview waits before it reads the cluster again, if the members have not noticed an edit.
+///
+/// They record an edit within a second or two, and a user often runs the command directly after an apply or an undo.
+const NOTICE_TIME: Duration = Duration::from_secs(3);
 
 /// The arguments of the overview.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,15 +38,16 @@ pub struct Arguments {
 /// Prints the overview, and returns the exit status.
 pub(super) async fn show(arguments: &Arguments, process_env: &ProcessEnv) -> Result<i32, Failure> {
     let target = group_target::connect(&arguments.cluster_options, process_env).await?;
-    let inventories = if arguments.all_namespaces {
-        Inventory::read_all(&target.client).await
-    } else {
-        let inventory = Inventory::read(&target.client, Some(&target.namespace)).await;
-        inventory.map(|it| vec![it])
-    };
-    let inventories =
-        inventories.map_err(|error| target.name_server(Failure::Query(error.to_string())))?;
-    let rows = row::rows(&inventories);
+    let mut inventories = read(arguments, &target).await?;
+    let mut rows = row::rows(&inventories);
+    if rows
+        .iter()
+        .any(|it| it.condition.reason == Reason::EditNotNoticed)
+    {
+        tokio::time::sleep(NOTICE_TIME).await;
+        inventories = read(arguments, &target).await?;
+        rows = row::rows(&inventories);
+    }
     let errors = render::errors(&inventories);
 
     let notes = match arguments.output {
@@ -69,4 +78,14 @@ pub(super) async fn show(arguments: &Arguments, process_env: &ProcessEnv) -> Res
     } else {
         0
     })
+}
+
+async fn read(arguments: &Arguments, target: &GroupTarget) -> Result<Vec<Inventory>, Failure> {
+    let inventories = if arguments.all_namespaces {
+        Inventory::read_all(&target.client).await
+    } else {
+        let inventory = Inventory::read(&target.client, Some(&target.namespace)).await;
+        inventory.map(|it| vec![it])
+    };
+    inventories.map_err(|error| target.name_server(Failure::Query(error.to_string())))
 }

@@ -815,5 +815,9 @@ fn wait_follows_named_workload_after_change_of_kind() {
     block_on(api.patch_status("demo", &PatchParams::default(), &patch)).expect("patched");
     assert_outcome(&status(), 1, "The edit to ConfigMap demo-config failed");
     assert_outcome(&status(), 1, "warning: the members cannot read");
-    assert_outcome(&status(), 1, "kubesup rollout retry statefulset/demo");
+    let retry = format!(
+        "kubesup rollout retry -n {} statefulset/demo",
+        group.namespace.name
+    );
+    assert_outcome(&status(), 1, &retry);
 }

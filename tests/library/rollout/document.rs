@@ -83,8 +83,8 @@ fn reason_tells_timeout_from_failure() {
     );
     let (new, namespace) = (revision("new"), &group.namespace.name);
     let advice = format!(
-        "Run kubesup rollout history -n {namespace} deployment/demo --revision {new} to see the edit.\n\
-         Fix the ConfigMap, or run kubesup rollout undo -n {namespace} deployment/demo to revert it.\n"
+        "See the edit: kubesup rollout history -n {namespace} deployment/demo --revision {new}\n\
+         Undo it: kubesup rollout undo -n {namespace} deployment/demo\n"
     );
     assert!(outcome.log.contains(&advice), "{outcome:?}");
     assert!(group.run(&["status"]).stdout.contains(&advice));
@@ -108,7 +108,11 @@ fn kinds_of_failure_have_own_reason_and_advice() {
         stored_size: None,
         ..failed()
     };
-    assert!(expect(without_copy, "EditFailed").contains("\nFix or revert the ConfigMap.\n"));
+    let advice = expect(without_copy, "EditFailed");
+    assert!(
+        advice.contains("\nFix or revert the ConfigMap.\n") && !advice.contains("undo"),
+        "{advice}"
+    );
 
     let mut disputed = Record {
         stage: failed().stage,
@@ -120,7 +124,7 @@ fn kinds_of_failure_have_own_reason_and_advice() {
     let mut stable = record("new", "new", &[NEW; 3]);
     stable.starts.last = Some(revision("old"));
     stable.starts.failure = Some((revision("new"), failure.clone()));
-    let destination = format!(" --to-revision {}.\n", revision("old"));
+    let destination = format!(" --to-revision {}\n", revision("old"));
     assert!(expect(stable, "NewPodsCannotStart").contains(&destination));
 
     failure.cause = Cause::Reload;

@@ -1,9 +1,11 @@
 //! Defines the flags of `kubesup diff`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use kubesup_cluster::port_forward::KubeconfigOptions;
+use kubesup_manifests::KUSTOMIZATION_FILES;
 use kubesup_rollout::WorkloadRef;
+use walkdir::WalkDir;
 
 use crate::commands::group_target::WorkloadFlags;
 use crate::commands::run::{ClusterFlags, manifest_paths};
@@ -11,8 +13,8 @@ use crate::commands::run::{ClusterFlags, manifest_paths};
 const HELP: &str = "\
 kubectl diff compares a checkout with the objects in the cluster, so it finds nothing after kubesup
 has rejected an edit. This command compares the checkout with the revision that the Pods run. It
-also names a Secret, an image, a mounted object or a kubesup annotation that differs. It never
-prints the value of a Secret.
+also names a Secret, an image, a command, a variable, a mounted object or a kubesup annotation that
+differs. It never prints the value of a Secret. Use kubectl diff for the rest of the manifests.
 
 Exit status: 0 if the Pods run the checkout, 1 if they differ, above 1 after an error.
 
@@ -27,14 +29,10 @@ Examples:
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 #[group(skip)]
 #[command(after_help = HELP)]
+#[command(group = clap::ArgGroup::new("checkout").args(["kustomize", "filename"]).required(true).multiple(true))]
 pub struct Arguments {
     /// Manifests to compare, or "-" for stdin. Can be repeated
-    #[arg(
-        short,
-        long,
-        value_name = "DIR-or-FILE",
-        required_unless_present = "kustomize"
-    )]
+    #[arg(short, long, value_name = "DIR-or-FILE")]
     filename: Vec<PathBuf>,
     /// Kustomization directory to compare
     #[arg(short, long, value_name = "DIR")]
@@ -52,6 +50,20 @@ pub struct Arguments {
 impl Arguments {
     pub(super) fn paths(&self) -> Vec<PathBuf> {
         manifest_paths(&self.filename, &self.kustomize)
+    }
+
+    /// Returns a directory of `-f` that has a kustomization. Without a build, its generated ConfigMaps would be missing.
+    pub(super) fn unbuilt_kustomization(&self) -> Option<PathBuf> {
+        let depth = if self.recursive { usize::MAX } else { 1 };
+        let entries = (self.filename.iter())
+            .flat_map(|path| WalkDir::new(path).min_depth(1).max_depth(depth));
+        let mut files = entries.filter_map(Result::ok);
+        let file = files.find(|it| {
+            KUSTOMIZATION_FILES
+                .iter()
+                .any(|name| it.file_name() == *name)
+        })?;
+        file.path().parent().map(Path::to_owned)
     }
 
     pub(super) fn cluster_options(&self) -> KubeconfigOptions {

@@ -57,13 +57,24 @@ impl Comparison {
         }
     }
 
-    /// Compares the checkout's revision with the revision that each Pod has reported.
-    pub(super) fn new(checkout: ConfigMapRevision, revisions: &Revisions) -> Comparison {
+    /// Compares the checkout's ConfigMaps with the revision that each Pod has reported. `missing` has the cluster's
+    /// ConfigMaps that the checkout lacks.
+    pub(super) fn new(own: &Contents, missing: Contents, revisions: &Revisions) -> Comparison {
+        let names = list(missing.keys().cloned());
         let mut comparison = Comparison {
-            checkout,
+            checkout: ConfigMapRevision::new(missing.into_iter().chain(own.clone()).collect()),
             findings: Vec::new(),
             others: Vec::new(),
         };
+        if !names.is_empty() {
+            // The cluster always matches itself.
+            let outcome = if own.is_empty() {
+                Outcome::Unknown
+            } else {
+                Outcome::Same
+            };
+            comparison.add(outcome, format!("The checkout lacks ConfigMap {names}, so its revision has the cluster's content"));
+        }
         let (group, latest) = (&revisions.group, revisions.live.revision.id());
         let mut counts = BTreeMap::<ConfigMapRevisionId, u64>::new();
         for row in revisions.members.iter().filter_map(|it| it.row) {

@@ -1,4 +1,4 @@
-//! Compares the parts of two Pod templates that decide which files a Pod has.
+//! Compares the parts of two Pod templates that configure the program.
 //!
 //! The API server adds defaults to a template, so only `kubectl diff` can compare all of it. It changes none of these parts.
 
@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kubesup_settings::keys::ANNOTATION_PREFIX;
+use serde_json::json;
 
 use crate::commands::pod_references;
 
 /// A description that can be printed, and a value that is only compared.
-type Part<'a> = (String, Option<&'a str>);
+type Part = (String, String);
 
 /// Returns a description of each part that differs, or that only one template has.
 pub(super) fn differences(one: &Pod, other: &Pod) -> Vec<String> {
@@ -22,37 +23,38 @@ pub(super) fn differences(one: &Pod, other: &Pod) -> Vec<String> {
     names.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn parts(pod: &Pod) -> BTreeSet<Part<'_>> {
+fn parts(pod: &Pod) -> BTreeSet<Part> {
     let mut parts = BTreeSet::new();
     for (name, value) in pod.annotations() {
         if name.contains(ANNOTATION_PREFIX) {
-            parts.insert((format!("annotation {name}"), Some(value.as_str())));
+            parts.insert((format!("annotation {name}"), value.clone()));
         }
     }
-    if let Some(spec) = &pod.spec {
-        for container in spec
-            .init_containers
-            .iter()
-            .flatten()
-            .chain(&spec.containers)
-        {
-            parts.insert((
-                format!("the image of {}", container.name),
-                container.image.as_deref(),
-            ));
+    let specs = pod.spec.iter();
+    for container in specs.flat_map(|it| it.init_containers.iter().flatten().chain(&it.containers))
+    {
+        let name = &container.name;
+        parts.insert((
+            format!("the image of {name}"),
+            container.image.clone().unwrap_or_default(),
+        ));
+        let command =
+            [&container.command, &container.args].map(|it| it.as_deref().unwrap_or_default());
+        parts.insert((format!("the command of {name}"), json!(command).to_string()));
+        for variable in container.env.iter().flatten() {
+            let value = variable.value.clone().unwrap_or_default();
+            parts.insert((format!("the variable {} of {name}", variable.name), value));
         }
     }
     // The name of a package's ConfigMap ends in the hash of its templates.
     for (kind, name) in pod_references::of(pod) {
-        parts.insert((format!("{kind:?} {name}"), None));
+        parts.insert((format!("{kind:?} {name}"), String::new()));
     }
     parts
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn pod(check: &str, package: &str, mode: Option<i32>) -> Pod {

@@ -38,11 +38,10 @@ pub(super) fn lines(report: &Report) -> Option<Vec<String>> {
                 ));
             }
             lines.push("The running programs have only reloaded it. A new Pod starts with an older revision, and then reloads this one.".to_owned());
+            lines
+                .push("After a fix, the canary restarts its program to test the start.".to_owned());
             lines.extend(undo_advice(report, revision));
-            lines.extend([
-                "The canary then restarts its program to test the start.",
-                "If the cause was temporary, delete one Pod. A successful start clears this failure.",
-            ].map(str::to_owned));
+            lines.push("If the cause was temporary, delete one Pod. A successful start clears this failure.".to_owned());
             lines
         }
         Verdict::Rejected { pod, rejection } => {
@@ -380,7 +379,7 @@ fn failed_edit(report: &Report) -> Option<Vec<String>> {
         ));
     }
     lines.push(format!(
-        "If the cause was temporary, run kubesup rollout retry{selection} to try the edit again."
+        "Retry it, if the cause was temporary: kubesup rollout retry{selection}"
     ));
     let files = live_files(report);
     let template = report.owner.object().map(|it| it.workload.template);
@@ -408,23 +407,19 @@ fn needs_new_pod(report: &Report, group: &Group, failure: &Failure) -> Vec<Strin
 
 /// Returns the commands that show and undo the edit that produced this revision.
 fn undo_advice(report: &Report, revision: ConfigMapRevisionId) -> Vec<String> {
+    let mut lines = vec!["Fix or revert the ConfigMap.".to_owned()];
     // The commands need the workload's Pod template, and a stored copy.
-    let group = report
-        .summary
-        .group
-        .as_ref()
-        .filter(|it| it.stored_size.is_some());
-    let (Some(group), Some(_)) = (group, report.owner.object()) else {
-        return vec!["Fix or revert the ConfigMap.".to_owned()];
-    };
-    let destination = flag("--to-revision", group.undo_destination(report.latest.id()));
-    let selection = group_arguments(report, group);
-    vec![
-        format!("Run kubesup rollout history{selection} --revision {revision} to see the edit."),
-        format!(
-            "Fix the ConfigMap, or run kubesup rollout undo{selection}{destination} to revert it."
-        ),
-    ]
+    if let (Some(group), Some(_)) = (&report.summary.group, report.owner.object())
+        && group.stored_size.is_some()
+    {
+        let destination = flag("--to-revision", group.undo_destination(report.latest.id()));
+        let selection = group_arguments(report, group);
+        lines.extend([
+            format!("See the edit: kubesup rollout history{selection} --revision {revision}"),
+            format!("Undo it: kubesup rollout undo{selection}{destination}"),
+        ]);
+    }
+    lines
 }
 
 /// Returns the arguments with which a command of kubesup selects the group, each after a space.

@@ -15,10 +15,10 @@ pub(super) fn of_report(report: &Report, reason: Reason, details: &[String]) -> 
         (Some(pod), _) => {
             let (cause, output) = (&pod.diagnosis.reason, &pod.diagnosis.output);
             let failure = json!({"pod": pod.name, "reason": cause, "output": output});
-            json!({"message": pod.line(), "failure": failure})
+            json!({"phase": RolloutPhase::Failed, "message": pod.line(), "failure": failure})
         }
         (None, Some((_, message))) if reason == Reason::ProgressDeadlineExceeded => {
-            json!({"message": message})
+            json!({"phase": RolloutPhase::Failed, "message": message})
         }
         _ => Value::Null,
     };

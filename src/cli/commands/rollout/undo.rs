@@ -35,7 +35,7 @@ kubesup rollout history. If that edit is still rolling out, this aborts its roll
 The command shows the diff, and asks before it writes the ConfigMaps with your credentials. It
 changes no Secret, no Pod template and nothing in Git.
 
-Exit status: 0 on success, 1 if nothing was restored, 2 if a request has failed.
+Exit status: 0 if the ConfigMaps now have the revision, 2 if a request has failed, otherwise 1.
 
 Examples:
   # Undo the last edit of the Deployment web in the namespace shop, or abort its rollout
@@ -159,13 +159,10 @@ fn warnings(revisions: &Revisions, wanted: &ConfigMapRevision, others: Vec<Strin
             truncate::list(others.into_iter(), MAX_WORKLOADS)
         ));
     }
-    if group
-        .stable_template
-        .is_some_and(|it| it.id != workload.template)
-    {
+    if group.worked_with_other_template(wanted.id(), workload.template) {
         warnings.push(format!(
-            "the Pod template has changed too; to restore it, also run kubectl rollout undo {}",
-            workload::argument(&workload.reference)
+            "revision {} has last run with another Pod template, and the undo keeps the current image and variables",
+            wanted.id()
         ));
     }
     if group

@@ -41,7 +41,7 @@ pub(super) fn restored(
     let mut next = live.clone();
     (next.data, next.binary_data) = (Some(text), Some(binary));
     next.metadata.name = Some(name.to_owned());
-    let cause = format!("kubesup rollout undo --to-revision {}", revision.id());
+    let cause = format!("undo to revision {}", revision.id());
     next.annotations_mut()
         .insert(CHANGE_CAUSE.to_owned(), cause);
     record_as_applied(&live, &mut next);
