@@ -1,7 +1,7 @@
 //! Reads the workloads that use kubesup and the objects of their groups, for one namespace or for all.
 //!
-//! The number of lists does not depend on the number of workloads. A list waits only for those that tell it what to
-//! select:
+//! The number of lists does not depend on the number of workloads. A list waits only for those that determine its
+//! selector:
 //!
 //! ```text
 //! Deployments, StatefulSets, DaemonSets ─▶ Pods

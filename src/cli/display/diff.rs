@@ -42,8 +42,8 @@ fn of_file(old: Option<(String, &Blob)>, new: Option<(String, &Blob)>) -> Vec<(S
         return Vec::new();
     }
     let [old, new] = [old, new].map(|side| side.map_or_else(|| ABSENT.to_owned(), |it| it.0));
-    let texts = [before, after].map(|value| str::from_utf8(value.map_or_default(|it| &**it)));
-    let [Ok(before), Ok(after)] = texts else {
+    let decoded = [before, after].map(|value| str::from_utf8(value.map_or_default(|it| &**it)));
+    let [Ok(before), Ok(after)] = decoded else {
         return vec![(
             format!("Binary files {old} and {new} differ"),
             Tone::Warning,

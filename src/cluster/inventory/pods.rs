@@ -1,4 +1,4 @@
-//! Reads the Pods of an inventory's workloads, and keeps the facts that no other object has.
+//! Reads the Pods of an inventory's workloads, and keeps their restarts and the reason why one is stuck.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub struct StuckPod {
     reason: String,
 }
 
-pub(super) struct PodFacts {
+pub(super) struct PodSummary {
     /// See [`kubesup_state::pod::restarts`].
     pub(super) restarts: u32,
     pub(super) stuck: Option<StuckPod>,
@@ -46,8 +46,8 @@ struct Containers {
     init_container_statuses: Vec<ContainerStatus>,
 }
 
-impl From<ListedPod> for PodFacts {
-    fn from(ListedPod { metadata, status }: ListedPod) -> PodFacts {
+impl From<ListedPod> for PodSummary {
+    fn from(ListedPod { metadata, status }: ListedPod) -> PodSummary {
         let mut all = (status.init_container_statuses.iter()).chain(&status.container_statuses);
         let stuck = all.find_map(|container| {
             let reason = container
@@ -72,12 +72,12 @@ impl From<ListedPod> for PodFacts {
             status: Some(status),
             ..Pod::default()
         });
-        PodFacts { restarts, stuck }
+        PodSummary { restarts, stuck }
     }
 }
 
 /// The Pods that have the labels of a workload's current template, and possibly others.
-pub(super) struct Pods(BTreeMap<ObjectKey, PodFacts>);
+pub(super) struct Pods(BTreeMap<ObjectKey, PodSummary>);
 
 impl Pods {
     pub(super) async fn read(
@@ -87,7 +87,7 @@ impl Pods {
         let pods = RefCell::new(BTreeMap::new());
         let add = |pod: ListedPod| {
             let key = pod.metadata.key();
-            pods.borrow_mut().insert(key, PodFacts::from(pod));
+            pods.borrow_mut().insert(key, PodSummary::from(pod));
         };
         let labels: Vec<_> = workloads.iter().map(|it| it.pod.labels()).collect();
         let lists = selectors::covering(&labels)
@@ -97,7 +97,7 @@ impl Pods {
         Ok(Pods(pods.into_inner()))
     }
 
-    pub(super) fn get(&self, namespace: &str, name: &str) -> Option<&PodFacts> {
+    pub(super) fn get(&self, namespace: &str, name: &str) -> Option<&PodSummary> {
         self.0.get(&(namespace.to_owned(), name.to_owned()))
     }
 }

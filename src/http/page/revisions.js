@@ -1,4 +1,4 @@
-// Derives facts about revisions from the status and the history. Each list of history entries starts with the newest.
+// Finds the running and the failed revisions in the API's responses. Each list of history entries starts with the newest.
 
 /** Returns the part of a revision ID that identifies the ConfigMaps. The suffix covers only the Secrets. */
 export const configMapsOf = id => id?.split('-')[0];

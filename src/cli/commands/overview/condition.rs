@@ -134,7 +134,7 @@ impl BadEdit {
     }
 }
 
-/// The facts that the overview shows about a group. All text is escaped.
+/// The columns of the overview that describe a group. All text is escaped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::commands) struct Condition {
     pub(in crate::commands) reason: Reason,

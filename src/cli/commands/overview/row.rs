@@ -76,7 +76,7 @@ impl<'a> Index<'a> {
         rows.min_by_key(|row| Reverse(row.condition.state()))
     }
 
-    /// Combines the condition of a group with the facts that its rollout does not show.
+    /// Combines the condition of a group with the workload's settings and readiness, which its rollout does not show.
     fn condition(
         &self,
         object: &WorkloadObject,

@@ -44,8 +44,8 @@ pub(super) fn summary(changes: &[ChangedKeys]) -> String {
 
 /// Names all keys of an edit, with their ConfigMaps.
 pub(super) fn all(changes: &[ChangedKeys]) -> String {
-    let texts: Vec<_> = changes.iter().map(|it| it.describe(usize::MAX)).collect();
-    texts.join("; ")
+    let parts: Vec<_> = changes.iter().map(|it| it.describe(usize::MAX)).collect();
+    parts.join("; ")
 }
 
 /// Returns an entry for each ConfigMap that differs.
