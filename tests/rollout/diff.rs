@@ -153,3 +153,51 @@ fn rejects_kustomization_without_build() {
     }
     assert_outcome(&command(&["diff"], &[]), 64, "--kustomize");
 }
+
+#[test]
+#[ignore = "needs an API server: run make test"]
+fn compares_mounted_objects_and_sources_of_variables() {
+    let stable = content("old");
+    let mut group = Group::recorded_and_applied(&[&stable]);
+    let source = |key| {
+        json!([
+            {"name": "KEY", "valueFrom": {"secretKeyRef": {"name": "tls", "key": key}}},
+            {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+        ])
+    };
+    group.container["env"] = source("tls.key");
+    group.volumes = json!([{"name": "a", "configMap": {"name": "mounted"}}]);
+    group.deploy(0);
+    group.finish_update();
+    group.namespace.config_map("mounted", json!({"a": "same"}));
+    group.namespace.put::<Secret>(secret("same"));
+    let diff = |group: &Group, mounted, value| {
+        let mounted = config_map("mounted", &json!({"a": mounted}));
+        let first = config_map("first", &stable["first"]);
+        group.diff_as(
+            User::Admin,
+            &[group.deployment(0), first, mounted, secret(value)],
+        )
+    };
+    assert_outcome(
+        &diff(&group, "same", "same"),
+        0,
+        "the checkout has revision",
+    );
+    assert_outcome(
+        &diff(&group, "other", "same"),
+        1,
+        "ConfigMap mounted differs in a.",
+    );
+    assert_outcome(
+        &diff(&group, "same", "other"),
+        1,
+        "Secret tls differs in tls.key.",
+    );
+    group.container["env"] = source("other");
+    assert_outcome(
+        &diff(&group, "same", "same"),
+        1,
+        "the variable KEY of demo.",
+    );
+}

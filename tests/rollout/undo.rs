@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 use super::assert_outcome;
 use super::group::{Group, STATE};
 use super::large::SUCCESS;
+use crate::support::api_server::User;
+use crate::support::kubesup::command;
 
 impl Group {
     /// Returns one field of each revision in the history.
@@ -22,6 +24,17 @@ impl Group {
         let outcome = self.operate(&[&["undo", "--yes"], arguments].concat());
         assert_outcome(&outcome, 0, &format!("run revision {expected}: "));
         expected.clone_into(&mut self.latest);
+        // The members need a moment to notice the undo, which must not look like a failure.
+        let kubeconfig = self.namespace.server.kubeconfig(User::Admin);
+        let overview = command(
+            &["status", "-o", "wide", "-n", &self.namespace.name],
+            &[("KUBECONFIG", &kubeconfig.display().to_string())],
+        );
+        assert!(
+            overview.stdout.contains("deployment/demo")
+                && !overview.stdout.contains("EditNotNoticed"),
+            "{overview:?}"
+        );
         outcome.stdout
     }
 }

@@ -6,7 +6,7 @@ mod template;
 
 use arguments::Arguments;
 use comparison::{Comparison, Outcome};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::ResourceExt as _;
 use kubesup_cluster::access;
 use kubesup_cluster::rollout::ErrorKind;
@@ -22,7 +22,7 @@ use super::group_target::{self, GroupTarget};
 use super::inspect::{Inspected, load_manifests};
 use super::live::output::{color_mode, print_escaped};
 use super::rollout::revisions::Revisions;
-use super::workload_argument;
+use super::{pod_references, workload_argument};
 use crate::{ProcessEnv, StartError, error, inputs};
 
 /// Prints the differences, and returns the exit status of `kubectl diff`.
@@ -108,8 +108,11 @@ struct Checkout<'a> {
     user: &'a Inspected,
     reference: WorkloadRef,
     settings: &'a Settings,
-    /// The ConfigMaps and the Secrets that the settings name, as far as the checkout has them.
+    /// The checkout's ConfigMaps that the settings name, which make up its revision.
     config_maps: Contents,
+    /// The checkout's other ConfigMaps that the Pod refers to.
+    mounted_config_maps: Contents,
+    /// The checkout's Secrets that the settings name, or that the Pod refers to.
     secrets: Contents,
 }
 
@@ -122,25 +125,27 @@ impl<'a> Checkout<'a> {
         let settings = user.resolved.settings.as_ref();
         let settings = settings.ok_or_else(|| StartError::Problems(user.problems()))?;
         let objects = index.named_by(&user.subject.pod, settings);
-        let config_maps = objects.config_maps.iter();
-        let mut config_maps: Contents = config_maps
-            .map(|it| (it.name_any(), config_map_content(it)))
-            .collect();
+        let references = pod_references::of(&user.subject.pod);
+        let [live, secret_names] =
+            [ObjectKind::ConfigMap, ObjectKind::Secret].map(|kind| rbac::names(settings, kind));
+        let (config_maps, mut mounted_config_maps): (Contents, Contents) =
+            (objects.config_maps.iter())
+                .map(|it| (it.name_any(), config_map_content(it)))
+                .partition(|(name, _)| live.contains(name));
+        mounted_config_maps
+            .retain(|name, _| references.contains(&(ObjectKind::ConfigMap, name.clone())));
         let mut secrets: Contents = (objects.secrets.iter())
             .map(|it| (it.name_any(), secret_content(it)))
             .collect();
-        for (contents, kind) in [
-            (&mut config_maps, ObjectKind::ConfigMap),
-            (&mut secrets, ObjectKind::Secret),
-        ] {
-            let names = rbac::names(settings, kind);
-            contents.retain(|name, _| names.contains(name));
-        }
+        secrets.retain(|name, _| {
+            secret_names.contains(name) || references.contains(&(ObjectKind::Secret, name.clone()))
+        });
         Ok(Checkout {
             user,
             reference,
             settings,
             config_maps,
+            mounted_config_maps,
             secrets,
         })
     }
@@ -170,7 +175,14 @@ impl<'a> Checkout<'a> {
         comparison.add_template(&self.user.subject.pod, &revisions);
         for (name, wanted) in &self.secrets {
             let live = access::read::<Secret>(target.client.clone(), &target.namespace, name).await;
-            comparison.add_secret(name, wanted, live.map(|it| it.as_ref().map(secret_content)));
+            let live = live.map(|it| it.as_ref().map(secret_content));
+            comparison.add_object(&format!("Secret {name}"), wanted, live);
+        }
+        for (name, wanted) in &self.mounted_config_maps {
+            let live =
+                access::read::<ConfigMap>(target.client.clone(), &target.namespace, name).await;
+            let live = live.map(|it| it.as_ref().map(config_map_content));
+            comparison.add_object(&format!("ConfigMap {name}"), wanted, live);
         }
         Ok(comparison)
     }

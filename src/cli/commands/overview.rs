@@ -9,7 +9,6 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use condition::Reason;
-
 use kubesup_cluster::inventory::Inventory;
 use kubesup_cluster::port_forward::KubeconfigOptions;
 

@@ -53,15 +53,15 @@ impl GroupRollout {
         }
         let origin = Origin {
             time: Some(origin::format_time(clock::wall())),
-            cause: self.read_cause(group).await,
+            cause: self.read_cause(group, &data).await,
         };
         compute(move || patch.with_data(&data, origin)).await
     }
 
     /// Returns the cause of the stable revision, unless the ConfigMaps cannot be read or have changed again.
-    async fn read_cause(&self, group: &Group) -> Option<String> {
+    async fn read_cause(&self, group: &Group, data: &StoredData) -> Option<String> {
         let objects = self.read_all(&group.config_maps).await.ok()?;
-        let cause = origin::of(&objects).cause?;
+        let cause = origin::of(&objects, data).cause?;
         (revision_of(objects).await.ok()?.id() == group.stable).then_some(cause)
     }
 }

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use k8s_openapi::jiff::Timestamp;
-use kubesup_rollout::history::Origin;
+use kubesup_rollout::history::{self, Origin, StoredData};
 
 use super::annotation;
 
@@ -16,8 +16,9 @@ pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-config
 /// The field manager of `kubectl annotate`.
 const ANNOTATE_MANAGER: &str = "kubectl-annotate";
 
-/// Returns when the last of these ConfigMaps was edited, with its change cause or its field manager.
-pub(super) fn of(objects: &[ConfigMap]) -> Origin {
+/// Returns when the last of these ConfigMaps was edited, with its change cause or its field manager. `data` has the
+/// history before that edit.
+pub(super) fn of(objects: &[ConfigMap], data: &StoredData) -> Origin {
     let edits = objects.iter().flat_map(|object| {
         let entries = managers(object).iter().filter(|entry| {
             owns_data(entry)
@@ -29,10 +30,15 @@ pub(super) fn of(objects: &[ConfigMap]) -> Origin {
     let Some((object, last)) = edits.max_by_key(|(_, entry)| entry.time.as_ref()) else {
         return Origin::default();
     };
-    // The annotation outlives its edit. A user can set it separately, before or after an edit.
+    // The annotation outlives its edit. A user can also set it separately, after the previous revision became stable.
+    let previous = history::entries(data).into_iter().next();
+    let stable_since = previous.and_then(|it| it.origin.time?.parse::<Timestamp>().ok());
+    let is_separate = |entry: &ManagedFieldsEntry| {
+        entry.manager.as_deref() == Some(ANNOTATE_MANAGER)
+            && entry.time.as_ref().map(|it| it.0) > stable_since
+    };
     let describes_edit = managers(object).iter().any(|entry| {
-        owns_annotation(entry, CHANGE_CAUSE)
-            && (entry.time >= last.time || entry.manager.as_deref() == Some(ANNOTATE_MANAGER))
+        owns_annotation(entry, CHANGE_CAUSE) && (entry.time >= last.time || is_separate(entry))
     });
     let cause = match annotation(&object.metadata, CHANGE_CAUSE) {
         Some(text) if describes_edit => Some(text.to_owned()),
@@ -86,7 +92,10 @@ mod tests {
         let entry = |(manager, second, fields): &(&str, u8, &Value)| json!({"manager": manager, "time": format!("2027-01-01T00:00:0{second}Z"), "fieldsV1": fields});
         let entries: Vec<_> = writes.iter().map(entry).collect();
         let metadata = json!({"annotations": {CHANGE_CAUSE: "stated"}, "managedFields": entries});
-        of(&[serde_json::from_value(json!({"metadata": metadata})).expect("a ConfigMap")]).cause
+        let object = serde_json::from_value(json!({"metadata": metadata})).expect("a ConfigMap");
+        let history = json!([{"revision": "000000000000", "time": "2027-01-01T00:00:00Z"}]);
+        let data = [("history".to_owned(), history.to_string().into_bytes())].into();
+        of(&[object], &data).cause
     }
 
     #[test]
@@ -106,6 +115,10 @@ mod tests {
             (
                 [("kubectl-annotate", 1, stated), ("kubectl-edit", 2, data)],
                 "stated",
+            ),
+            (
+                [("kubectl-annotate", 0, stated), ("kubectl-edit", 2, data)],
+                "kubectl-edit",
             ),
             ([("helm", 1, data), ("kubectl-label", 2, label)], "helm"),
         ] {

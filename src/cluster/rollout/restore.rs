@@ -9,7 +9,7 @@ mod ownership;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
-use kubesup_rollout::history::Origin;
+use kubesup_rollout::history::{Origin, StoredData};
 use kubesup_rollout::{ConfigMapRevision, ErrorKind, RolloutError};
 use serde_json::json;
 
@@ -33,9 +33,9 @@ pub struct LiveConfigMaps {
 }
 
 impl LiveConfigMaps {
-    /// Returns the time and the cause of the last edit.
-    pub fn origin(&self) -> Origin {
-        origin::of(&self.objects)
+    /// Returns the time and the cause of the last edit. `data` has the group's history.
+    pub fn origin(&self, data: &StoredData) -> Origin {
+        origin::of(&self.objects, data)
     }
 
     /// Returns the ConfigMap with this name, if it exists.

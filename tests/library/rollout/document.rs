@@ -150,6 +150,7 @@ fn stalled_update_names_progress_deadline() {
     let status = Patch::Merge(json!({"status": {"conditions": [condition]}}));
     block_on(api.patch_status("demo", &parameters, &status)).expect("patched");
     let document = parse(&wait(&group, &[]), 1, "ProgressDeadlineExceeded");
+    assert_eq!(document["phase"], "Failed");
     assert!(
         document["message"].to_string().contains("deadline of 1s"),
         "{document}"

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::access::AccessError;
-
 use kubesup_rollout::{Blob, ConfigMapRevision, ConfigMapRevisionId, Contents, Load, Row};
 use kubesup_settings::{printable, truncate};
 
@@ -170,19 +169,19 @@ impl Comparison {
         }
     }
 
-    /// Compares a Secret of the checkout with the result of reading it. Names only its keys.
-    pub(super) fn add_secret(
+    /// Compares an object that belongs to no revision with the result of reading it. Names only its keys.
+    pub(super) fn add_object(
         &mut self,
-        name: &str,
+        object: &str,
         checkout: &BTreeMap<String, Blob>,
         live: Result<Option<BTreeMap<String, Blob>>, AccessError>,
     ) {
         match live {
             Err(error) => self.add(
                 Outcome::Unknown,
-                format!("Secret {name} cannot be read: {error}"),
+                format!("{object} cannot be read: {error}"),
             ),
-            Ok(None) => self.add(Outcome::Different, format!("Secret {name} does not exist")),
+            Ok(None) => self.add(Outcome::Different, format!("{object} does not exist")),
             Ok(Some(live)) if live != *checkout => {
                 let keys: BTreeSet<_> = live.keys().chain(checkout.keys()).collect();
                 let keys = keys
@@ -190,7 +189,7 @@ impl Comparison {
                     .filter(|key| live.get(*key) != checkout.get(*key));
                 self.add(
                     Outcome::Different,
-                    format!("Secret {name} differs in {}", list(keys.cloned())),
+                    format!("{object} differs in {}", list(keys.cloned())),
                 );
             }
             Ok(Some(_)) => {}

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{EnvVar, Pod};
 use kube::ResourceExt as _;
 use kubesup_settings::keys::ANNOTATION_PREFIX;
 use serde_json::json;
@@ -42,7 +42,7 @@ fn parts(pod: &Pod) -> BTreeSet<Part> {
             [&container.command, &container.args].map(|it| it.as_deref().unwrap_or_default());
         parts.insert((format!("the command of {name}"), json!(command).to_string()));
         for variable in container.env.iter().flatten() {
-            let value = variable.value.clone().unwrap_or_default();
+            let value = definition(variable);
             parts.insert((format!("the variable {} of {name}", variable.name), value));
         }
     }
@@ -51,6 +51,19 @@ fn parts(pod: &Pod) -> BTreeSet<Part> {
         parts.insert((format!("{kind:?} {name}"), String::new()));
     }
     parts
+}
+
+/// Returns the value or the source of a variable, without the fields that have a default.
+fn definition(variable: &EnvVar) -> String {
+    let source = variable.value_from.clone().unwrap_or_default();
+    let definition = json!([
+        variable.value.as_deref().unwrap_or_default(),
+        source.config_map_key_ref,
+        source.secret_key_ref,
+        source.field_ref.map(|it| it.field_path),
+        source.resource_field_ref.map(|it| it.resource),
+    ]);
+    definition.to_string()
 }
 
 #[cfg(test)]

@@ -229,8 +229,9 @@ Without Pods or a workload, this command lists the workloads that use kubesup, w
 and state, and prints the next commands for one that needs attention. It reads only the API server.
 In a Pod or next to a local supervisor, it instead shows that supervisor, unless you pass -n or -A.
 
-A workload needs attention if a change has Failed, if a change is Held until you decide, or if it
-is Degraded for another reason. It is Untracked if it stores no rollout state in the cluster.
+Three states need attention. Failed means that a change did not work, Held that a change waits for
+your decision, and Degraded that the workload has another problem. Untracked means that the workload
+stores no rollout state, so only its Pods know their revision.
 
 Exit status of the list: 2 if a namespace cannot be read, 1 if a workload needs attention,
 otherwise 0.

@@ -96,7 +96,7 @@ impl Revisions {
         let timeline = Timeline::new(
             group.stable,
             &data,
-            (&live.revision, live.origin()),
+            (&live.revision, live.origin(&data)),
             &verdict,
         );
         // A paused Deployment counts as an update, even without old Pods.
