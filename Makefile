@@ -1,4 +1,5 @@
 # Development tasks. Run `make` without a target to list them.
+# PART selects a part of some targets. For example, `make lint PART=macos` runs the rule lint.macos.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -28,23 +29,29 @@ ifeq ($(RUST_TARGET),x86_64-unknown-linux-gnu)
 linked += -C link-arg=-Wl,--icf=all
 endif
 # Stops a target before it builds anything, if a prerequisite is missing.
-require = tests/tools/require.sh "$(MAKECMDGOALS)"
+require = tests/tools/require.sh "make $(MAKECMDGOALS)"
 # Installs tools before the tests start, so that a failure gets one message.
 install := tests/tools/install.py >/dev/null
 control_plane := etcd kube-apiserver kube-controller-manager kubectl
 node := tests/node/run.sh $(binaries)
 bench := cargo bench --locked --profile baseline --package kubesup-benches --bench
 # Follows a command on the node, prints its summary line, and keeps its exit status. The argument lists the other tiers.
-summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make $@: $$result after $$SECONDS s. Not run: $(1)."; exit $$status
+summary = status=$$?; [ $$status = 0 ] && result=ok || result=FAILED; echo "make $(subst ., PART=,$@): $$result after $$SECONDS s. Not run: $(1)."; exit $$status
 other_tiers := make test, make test-exhaustive, make test-system, make soak
 rest_of_node := $(other_tiers), the rest of make test-node
+# Expands to the rules for the words in PART. The arguments are the target and its default parts.
+parts = $(addprefix $(1).,$(or $(PART),$(2)))
 
 # No target is a file.
-.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))
+.PHONY: $(shell sed -n 's/^\([a-z][a-z0-9.-]*\):.*/\1/p' $(MAKEFILE_LIST))
 
 help:
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", seen++ ? "\n" : "", substr($$0, 5) } \
-	  /^[a-z0-9-]+:.*## / { printf "  make %-23s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	  /^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 } \
+	  /^[a-z0-9-]+\.[a-z0-9-]+:.*## / { sub(/.*\./, "", $$1); printf "    PART=%-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+lint.% test-node.% compare.% rehearse.%:
+	$(error invalid PART "$*": run make help to list the parts of $(basename $@))
 
 ##@ Get started
 
@@ -77,10 +84,26 @@ format: ## Format the Rust, Python and JavaScript code
 	cargo fmt --all
 	tests/tools/lint.sh --format
 
-lint: ## Check the formatting and lints of the Rust, Python, JavaScript and shell code
+lint: $(call parts,lint,code) ## Run the linters
+
+lint.code: ## The formatting and lints of the Rust, Python, JavaScript and shell code (default)
 	tests/tools/lint.sh
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
+
+lint.macos: ## A type check of the command for macOS
+	@# Nothing is linked, so skip the C code of ring, which needs Apple's SDK.
+	@# conda-forge's compiler for macOS is older than rust-version, so enable the features that have become stable since.
+	rustc="$$(tests/tools/install.py rustc@macos)" && RUSTC="$$rustc" CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
+	  RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zcrate-attr=feature(result_option_map_or_default) -Aunused_features' \
+	  cargo check --locked --ignore-rust-version --package kubesup --target aarch64-apple-darwin --target-dir target/macos
+
+lint.release: ## The workflows, and the licenses and sources of the dependencies
+	actionlint="$$(tests/tools/install.py actionlint)" && "$$actionlint" .github/workflows/*.yaml
+	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check licenses bans sources
+
+lint.advisories: ## Security advisories for the dependencies
+	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check advisories
 
 ##@ Other checks that CI runs (some need root on Debian)
 
@@ -95,41 +118,26 @@ test-system: ## Run the tests that need root, a browser or Debian's programs
 	@{ tests/tools/recipe-programs.sh && tests/tools/browser.sh && tests/tools/monitoring/operator.sh; } >/dev/null
 	@tests/run.py $@
 
-test-node-short: node-programs ## Run the README, the guides, the tests of Secrets, two image layouts and Habitat packages on a real node
+test-node: $(call parts,test-node,all) ## Run tests on a real node
+
+test-node.all: export TEST_KUBERNETES ?= newest
+test-node.all: node-programs ## All tests, with the newest supported Kubernetes (default)
+	@$(node); $(call summary,$(other_tiers))
+
+test-node.short: node-programs ## The README, the guides, Secrets, two image layouts and Habitat packages
 	@tests/node/resolver.sh $(binaries)/kubesup && $(node) tests/node/readme.sh && \
 	  $(node) tests/node/stock/with-habitat.sh redis unprivileged-file redis-offline; $(call summary,$(rest_of_node))
 
-compare-node-short: node-programs ## Run a subset of make compare-node
-	$(node) tests/node/compare/edits_and_binds.py --short
+test-node.images: node-programs ## Projects with the layouts of official images [SCENARIOS=redis]
+	@$(node) tests/node/stock.sh $(SCENARIOS); $(call summary,$(rest_of_node))
 
-compare-failover-short: node-programs ## Run four scenarios of make compare-failover
-	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
-
-lint-macos: ## Type-check the command for macOS
-	@# Nothing is linked, so skip the C code of ring, which needs Apple's SDK.
-	@# conda-forge's compiler for macOS is older than rust-version, so enable the features that have become stable since.
-	rustc="$$(tests/tools/install.py rustc@macos)" && RUSTC="$$rustc" CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
-	  RUSTC_BOOTSTRAP=1 RUSTFLAGS='-Zcrate-attr=feature(result_option_map_or_default) -Aunused_features' \
-	  cargo check --locked --ignore-rust-version --package kubesup --target aarch64-apple-darwin --target-dir target/macos
-
-lint-release: ## Check the workflows, and the licenses and sources of the dependencies
-	actionlint="$$(tests/tools/install.py actionlint)" && "$$actionlint" .github/workflows/*.yaml
-	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check licenses bans sources
+test-node.rollout: node-programs ## Ten rolling updates under load
+	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))
 
 docs: ## Build the documentation site in target/book, and check its links
 	release/book.sh target/book
 
 ##@ Longer checks
-
-test-node: export TEST_KUBERNETES ?= newest
-test-node: node-programs ## Run all tests on a real node, with the newest supported Kubernetes
-	@$(node); $(call summary,$(other_tiers))
-
-test-node-images: node-programs ## Run projects with the layouts of official images on a real node [SCENARIOS=redis]
-	@$(node) tests/node/stock.sh $(SCENARIOS); $(call summary,$(rest_of_node))
-
-test-node-rollout: node-programs ## Run ten rolling updates under load on a real node
-	@ROLLOUT_ALONE=1 $(node) tests/node/rollout.sh 10; $(call summary,$(rest_of_node))
 
 test-versions: ## Repeat the tests that need no node with the newest supported Kubernetes
 	@$(require) utilities root debian go npm
@@ -159,28 +167,45 @@ attack: build-optimized ## Send floods and hostile input over loopback, for a mi
 fuzz: ## Fuzz the properties in tests/fuzz [TARGET=templates] [SECONDS=600]
 	tests/fuzz/run.sh $(or $(SECONDS),600) $(TARGET)
 
-audit: ## Check the dependencies for security advisories
-	deny="$$(tests/tools/install.py cargo-deny)" && "$$deny" --locked check advisories
-
 ##@ Comparisons and benchmarks
 
-compare-node: node-programs ## Compare kubesup with plain Kubernetes on a node [SCENARIOS=typo] [JOBS=10] [KEEP=yes]
+compare: $(call parts,compare,edits) ## Compare kubesup with the alternatives on real nodes
+
+compare.edits: node-programs ## Edits and binds, against plain Kubernetes (default) [SCENARIOS=typo] [JOBS=10] [KEEP=yes]
 	$(node) tests/node/compare/edits_and_binds.py $(if $(JOBS),--jobs $(JOBS)) $(if $(KEEP),--keep) $(SCENARIOS)
 
-compare-failover: node-programs ## Compare the Redis example with Sentinel on three nodes [SCENARIOS=hang] [JOBS=6]
+compare.edits-short: node-programs ## The subset of the edits and binds that CI runs
+	$(node) tests/node/compare/edits_and_binds.py --short
+
+compare.failover: node-programs ## The Redis example, against Sentinel on three nodes [SCENARIOS=hang] [JOBS=6]
 	$(node) tests/node/compare/failover.py $(if $(JOBS),--jobs $(JOBS)) $(SCENARIOS)
 
-bench: build-optimized ## Measure one Pod and one rollout [PART=start] [COMPARE=another/kubesup]
+compare.failover-short: node-programs ## The four failovers that CI runs
+	$(node) tests/node/compare/failover.py hang api-partition lost-volume power-loss
+
+bench: ## Run the benchmarks, and fail if any misses its budget (default: all parts)
 	@$(require)
-	@$(install) $(control_plane)
-	inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
-	KUBESUP_BINARY="$(CURDIR)/$(optimized)" KUBESUP_COMPARE="$(COMPARE)" $(bench) budgets -- $(PART)
+	@# Only the budgets can compare builds. Run one part at a time, and continue after a failure.
+	@$(MAKE) --no-print-directory -j1 --keep-going $(call parts,bench,budgets $(if $(COMPARE),,inputs overview))
 
-bench-inputs: build ## Measure adopt, check, render and init with large inputs [ONLY=check]
-	tests/benches/scaling.py $(binaries)/kubesup $(if $(ONLY),--only $(ONLY))
+bench.budgets: build-optimized ## One Pod and one rollout, or one section such as PART=start [COMPARE=another/kubesup]
+	$(call budgets)
 
-bench-overview: build-optimized ## Compare the time of kubesup status -A with that of kubectl [N=500]
+bench.inputs: build-optimized ## adopt, check, render and init with large inputs [ONLY=check]
+	tests/benches/scaling.py $(optimized) $(if $(ONLY),--only $(ONLY))
+
+bench.overview: build-optimized ## The time of kubesup status -A, against that of kubectl [N=500]
 	tests/benches/overview.py $(optimized) $(if $(N),--workloads $(N))
+
+# Any other part is a section of tests/benches/budgets.rs.
+bench.%: build-optimized
+	$(call budgets,$*)
+
+define budgets
+@$(install) $(control_plane)
+inits="$$(tests/tools/programs.sh tini dumb-init)" && export PATH="$$inits:$$PATH" && \
+KUBESUP_BINARY="$(CURDIR)/$(optimized)" KUBESUP_COMPARE="$(COMPARE)" $(bench) budgets -- $(1)
+endef
 
 fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [PART=canary]
 	@# Use the default GOGC, as in a real cluster, instead of the higher value for tests.
@@ -188,26 +213,26 @@ fleet: build-optimized ## Measure many supervisors on one API server [N=1000] [P
 	@$(install) $(control_plane)
 	GOGC=100 KUBESUP_BINARY="$(CURDIR)/$(optimized)" $(bench) fleet -- $(or $(N),1000) $(PART)
 
-##@ Rehearse a release
+##@ Build and release
 
-test-arm64: ## Cross-compile for arm64, and run the demo and the README under qemu [PROFILE=dist]
+rehearse: $(call parts,rehearse,arm64 cgroup-v2 dockerfile publish) ## Rehearse a release on this machine (default: all parts)
+
+rehearse.arm64: ## The demo and the README with a binary for arm64, under qemu [PROFILE=dist]
 	@$(require) utilities root debian go
 	tests/release/cross.sh make --no-print-directory demo-program build PROFILE=$(PROFILE)
 	tests/release/cross.sh tests/release/arm64.sh target/aarch64-unknown-linux-gnu/$(PROFILE)
 
-test-cgroup-v2: node-programs ## Run projects and OOM kills on a node with cgroup v2, in a qemu guest [SCENARIOS=single]
+rehearse.cgroup-v2: node-programs ## Projects and OOM kills on a node with cgroup v2, in a qemu guest [SCENARIOS=single]
 	$(node) tests/release/cgroup-v2.sh $(SCENARIOS)
 
-test-dockerfile: ## Build the Dockerfile with buildah, and run the README with its images
+rehearse.dockerfile: ## The README with the images of the Dockerfile, built by buildah
 	@$(require) utilities root debian go
 	tests/release/dockerfile.sh target/dockerfile
 	tests/node/run.sh target/dockerfile tests/node/readme.sh example project
 
-test-publish: ## Publish a signed release to a registry on a real node, and install it [PROFILE=dist]
+rehearse.publish: ## A signed release in a registry on a real node, and its installation [PROFILE=dist]
 	@$(require) utilities root debian go
 	tests/release/publish.sh $(PROFILE)
-
-##@ Build and release
 
 build: ## Build the static binary: target/<host>/release/kubesup
 	$(static) $(program) --profile $(PROFILE) $(features) $(linked)

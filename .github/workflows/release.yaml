@@ -1,5 +1,5 @@
 # Builds, signs and publishes the release of a tag such as v0.2.0. CONTRIBUTING.md describes the setup.
-# Keep the logic in release/, where `make test-publish` tests it.
+# Keep the logic in release/, where `make rehearse PART=publish` tests it.
 # Pin each action by commit, because its owner can move a tag, and these jobs build and sign the release.
 name: Release
 

@@ -23,7 +23,7 @@ jobs:
           - .ci/run compare-node-short
           - .ci/run compare-failover-short
           - make test-node
-          - make audit
+          - make lint PART=advisories
     runs-on: ubuntu-24.04
     # The tests need root and Debian packages, and the test node needs a privileged container.
     container:

@@ -21,5 +21,5 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      # Lists every failing seed. tests/README.md states which failures fail the job.
+      # Lists every failing seed. tests/simulation/README.md states which failures fail the job.
       - run: make simulate

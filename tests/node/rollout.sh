@@ -2,7 +2,7 @@
 # Performs rolling updates of the demo's image while clients continuously send requests through a Service. No request may
 # fail. Prints the number of requests. Requires three running demo replicas, unless ROLLOUT_ALONE is set.
 #
-#   tests/node/rollout.sh [TIMES]        called by tests/node/demo.sh and by make test-node-rollout
+#   tests/node/rollout.sh [TIMES]        called by tests/node/demo.sh and by make test-node PART=rollout
 #
 # Clients must not connect before the Service's iptables rules exist. An early SYN leaves the node without NAT and stays in
 # conntrack for two minutes. A later connection with the same source port reuses that entry and fails with "no route to

@@ -95,7 +95,7 @@ run_on_node "$here/readme.sh"
 echo "# projects with the layouts of official images"
 run_on_node "$here/stock.sh"
 
-# No workflow runs all of make compare-node, so this tier includes its edits of the examples.
+# No workflow runs all of make compare, so this tier includes its edits of the examples.
 echo "# edits to HAProxy and nginx under load"
 run_on_node "$here/compare/edits_and_binds.py" 'bind-edit-*' bind-refused-edit long-download:kubesup
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Checks the prerequisites of a make target before it builds anything. Lists all that are missing, each with its fix.
 #
-#   tests/tools/require.sh TARGET [utilities] [root] [debian] [go] [npm]
+#   tests/tools/require.sh COMMAND [utilities] [root] [debian] [go] [npm]
 #
-# Every target needs Linux, Rust, a C compiler and Python.
+# COMMAND appears in the error message. Every target needs Linux, Rust, a C compiler and Python.
 set -uo pipefail
-target=$1
+command=$1
 shift
 missing=()
 
@@ -33,7 +33,7 @@ for requirement in "$@"; do
   esac
 done
 if [ ${#missing[@]} -gt 0 ]; then
-  echo "cannot run make $target without these prerequisites:" >&2
+  echo "cannot run $command without these prerequisites:" >&2
   printf '  %s\n' "${missing[@]}" >&2
   exit 1
 fi
