@@ -179,7 +179,7 @@ def print_table(results: dict[Key, Result], violations: dict[Key, list[str]]) ->
 
 
 def print_measurements(results: dict[Key, Result]) -> None:
-    """Prints the results of docs/explanation/comparison.md. A cell is empty if its trial did not get that far."""
+    """Prints the results of docs/measurements.md. A cell is empty if its trial did not get that far."""
     columns = {Way.KUSTOMIZE: "Rolling update", Way.SIDECAR: "Reload sidecar", Way.KUBESUP: "kubesup"}
     rows: dict[str, dict[Way, str]] = {}
     for (_, way), result in results.items():

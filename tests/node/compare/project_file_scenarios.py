@@ -1,4 +1,4 @@
-"""Measures the claims of the README and of docs/explanation/comparison.md, about an edit of nginx's own file.
+"""Measures the claims of the README and of docs/measurements.md, about an edit of nginx's own file.
 
 Each scenario runs with a rolling update (the way `kustomize`), a reload sidecar, and a project from `init --file` with
 the README's flags and default settings. It records its cells of the table, and then asserts the documented result of
@@ -14,6 +14,8 @@ from trial import FILE_WAYS, KUBESUP_ONLY, PROJECT_WAYS, ROLLOUT_TIMEOUT, Gate, 
 
 # The `stability-window` that `init` writes.
 STABILITY_WINDOW = 10
+# The time that a slow program needs to start.
+STARTUP_SECONDS = 20
 # The longest time for which an edit may cause errors with kubesup.
 HARM_SECONDS = 15
 # The time to watch an alternative after a bad edit. kubesup would have rolled the edit back by then.
@@ -120,6 +122,16 @@ def project_file_good_edit(trial: ProjectFileTrial) -> None:
         trial.expect(seconds >= 2 * STABILITY_WINDOW, "the edit is tested for two stability windows")
 
 
+@scenario(PROJECT_WAYS)
+def project_file_good_edit_observed(trial: ProjectFileTrial) -> None:
+    """The rolling update observes each new Pod for as long as kubesup observes its canary."""
+    trial.deploy_file(min_ready_seconds=STABILITY_WINDOW)
+    seconds = measure_good_edit(trial, "Three Pods, with `minReadySeconds`")
+    expect_no_errors(trial)
+    windows = 3 if trial.way is Way.KUSTOMIZE else 2
+    trial.expect(seconds >= windows * (STABILITY_WINDOW - 1), f"the edit is observed for {windows} windows")
+
+
 @scenario(FILE_WAYS)
 def project_file_errors(trial: ProjectFileTrial) -> None:
     trial.deploy_file()
@@ -150,6 +162,19 @@ def project_file_undo(trial: ProjectFileTrial) -> None:
     trial.record("Three Pods: `kubectl rollout undo` restores the file", "Yes" if edit == "first" else "No")
     expected = "first" if trial.way is Way.KUSTOMIZE else "good"
     trial.expect(edit == expected, f"the Pods serve {expected} after the undo, not {edit}")
+
+
+# A program that starts slowly
+
+
+@scenario(FILE_WAYS)
+def project_file_good_edit_slow_start(trial: ProjectFileTrial) -> None:
+    """The default update strategy replaces six of the 12 Pods at a time."""
+    trial.deploy_file(replicas=12, startup_seconds=STARTUP_SECONDS)
+    seconds = measure_good_edit(trial, "12 Pods that start slowly")
+    expect_no_errors(trial)
+    if trial.way is Way.KUSTOMIZE:
+        trial.expect(seconds >= 2 * STARTUP_SECONDS, "the update waits for two consecutive starts")
 
 
 # One replica

@@ -42,6 +42,11 @@ def respond_with(edit: str) -> str:
     return f"return 200 edit-{edit}"
 
 
+def delayed_command(seconds: int) -> list[str]:
+    """Returns the image's command, for a program that needs time to start."""
+    return ["sh", "-c", f'sleep {seconds}; exec "$@"', "sh", *IMAGE_COMMAND]
+
+
 class ProjectFileTrial(ProjectTrial):
     # The image starts as root.
     pod_security = "baseline"
@@ -52,7 +57,7 @@ class ProjectFileTrial(ProjectTrial):
             return super().run(steps, keep)
 
     def record(self, row: str, value: str) -> None:
-        """Adds a cell to the table of docs/explanation/comparison.md."""
+        """Adds a cell to the table of docs/measurements.md."""
         self.log(f"{row}: {value}")
         self.result.measurements[row] = value
 
@@ -79,16 +84,24 @@ class ProjectFileTrial(ProjectTrial):
         if self.way is Way.SIDECAR:
             self._extend_kustomization(SIDECAR_KUSTOMIZATION)
 
-    def deploy_file(self, kind: str = "Deployment", replicas: int = 3) -> None:
-        """Deploys the edit "first", and starts to measure."""
+    def _set_command(self, command: list[str]) -> None:
+        replace_in(self._manifest, "image: nginx:1", f"image: nginx:1\n          command: {json.dumps(command)}")
+
+    def deploy_file(
+        self, kind: str = "Deployment", replicas: int = 3, startup_seconds: int = 0, min_ready_seconds: int = 0
+    ) -> None:
+        """Deploys the edit "first", and starts to measure. `min_ready_seconds` applies only to the alternatives."""
+        command = delayed_command(startup_seconds) if startup_seconds else IMAGE_COMMAND
         self._program = dataclasses.replace(NGINX, container="main")
         self._values, self.client = {"kind": kind, "replicas": replicas}, Client(NGINX.request, PORT)
         if self.way is Way.KUBESUP:
             (self._directory / "default.conf").write_text(self._default_conf(respond_with("first")))
             workload = [f"--kind={kind.lower()}", f"--replicas={replicas}"]
-            self.run_init(*README_FLAGS, *workload, *IMAGE_FLAGS, "--", *IMAGE_COMMAND)
+            self.run_init(*README_FLAGS, *workload, *IMAGE_FLAGS, "--", *command)
         else:
             self._copy_alternative(kind, replicas)
+            self._set_command(command)
+            replace_in(self._manifest, "  replicas:", f"  minReadySeconds: {min_ready_seconds}\n  replicas:")
         self._deploy_first_edit()
 
     def deploy_restarting(
@@ -97,7 +110,7 @@ class ProjectFileTrial(ProjectTrial):
         """Like `deploy_file`, but an edit restarts nginx. `timeout_seconds` is the `rollout-timeout`."""
         self._program = dataclasses.replace(NGINX, container="main")
         self._values, self.client = {}, Client(NGINX.request, PORT)
-        command = ["sh", "-c", f'sleep {startup_seconds}; exec "$@"', "sh", *IMAGE_COMMAND]
+        command = delayed_command(startup_seconds)
         if self.way is Way.KUBESUP:
             (self._directory / "default.conf").write_text(self._default_conf(respond_with("first")))
             flags = [FILE_FLAG, f"--health-check=http://pod-ip:{PORT}{health_path}", "--reconfigure=restart"]
@@ -110,7 +123,7 @@ class ProjectFileTrial(ProjectTrial):
             self._copy_alternative("Deployment", replicas=3)
             replace_in(self._manifest, "GracePeriodSeconds: 30", f"GracePeriodSeconds: {grace_seconds}")
             replace_in(self._manifest, "path: /,", f"path: {health_path},")
-            replace_in(self._manifest, "image: nginx:1", f"image: nginx:1\n          command: {json.dumps(command)}")
+            self._set_command(command)
         self._deploy_first_edit()
 
     def create_with_flags(self, *flags: str, replicas: int = 3, stability_window: int | None = None) -> None:
@@ -140,6 +153,8 @@ class ProjectFileTrial(ProjectTrial):
     def _deploy_first_edit(self) -> None:
         self.start_first_edit()
         self.expect_success()
+        if self.way is not Way.KUBESUP:
+            self.kubectl("rollout", "status", self.workload)
         self.result.gates, self.result.gate_seconds = [], 0
 
     def apply_file(self, directive: str) -> None:

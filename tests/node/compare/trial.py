@@ -128,7 +128,7 @@ class Result:
     error_allowance: Allowance | None = None
     time_allowance: Allowance | None = None
     measurements: dict[str, str] = field(default_factory=dict)
-    """The trial's cells in the table of docs/explanation/comparison.md, by row."""
+    """The trial's cells in the table of docs/measurements.md, by row."""
     violations: list[str] = field(default_factory=list)
     """The descriptions of the expected failures that occurred."""
 
