@@ -2,6 +2,9 @@
 //!
 //! A candidate bids only if it exceeds all existing bids. This keeps the number of writes low and the list in ascending
 //! order.
+//!
+//! The highest suitability wins, and a healthy member wins a tie. A member that stepped down for its health ranks below
+//! all other positive bids, but wins again if no other member acquires the Lease.
 
 use std::cmp::Reverse;
 use std::fmt;

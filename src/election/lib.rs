@@ -14,6 +14,15 @@
 //!   the last change was **observed**. A change cannot be observed before it is sent.
 //!
 //! Each process measures these intervals on its own clock. The safety margin covers process pauses and clock drift.
+//! The rules do not hold in these cases:
+//!
+//! - A process survives `SIGKILL`, or forks faster than kubesup scans for it.
+//! - An etcd restore brings back a released Lease. A newly started member acquires it immediately, and the existing
+//!   leader does not notice until its next renewal.
+//! - The Lease is deleted, recreated and deleted again during one request. Two members can then each create it.
+//!
+//! A member whose container has restarted releases the Lease of its previous run and becomes an ordinary candidate,
+//! because the program's data might be lost.
 //!
 //! After a write conflict, the elector waits for a watch update. If no update arrives within the retry period, the
 //! elector reads the Lease and accepts any version, because the watch may be stalled or `resourceVersion` may have

@@ -1,6 +1,8 @@
 # shellcheck shell=bash disable=SC2154 # readme.sh and project.sh define the variables.
-# Tests the guides for a leader and a singleton worker with their own snippets, and no other setting. Sourced by
-# readme.sh.
+# Tests the guide for a leader and a singleton worker with its own snippets, and no other setting. Sourced by readme.sh.
+
+election_steps=docs/how-to/elect-a-leader.md#set-up-the-election
+worker_steps=docs/how-to/elect-a-leader.md#run-a-singleton-worker
 
 lease() { k get lease "kubesup.$instance.default" -o "jsonpath=$1"; } # TEMPLATE
 leader_name() { lease '{.spec.holderIdentity}' | cut -d / -f 1; }
@@ -71,7 +73,7 @@ deploy_leader() { # PAGE
 test_leader_release() {
   local old
   enter_project leader-release
-  deploy_leader docs/how-to/elect-a-leader.md
+  deploy_leader $election_steps
   send_requests
   echo '{{#if svc.me.leader}}add_haeder Role leader;{{/if}}' >>web/config/default.conf
   assert_release_stalls 'unknown directive .*add_haeder'
@@ -82,17 +84,17 @@ test_leader_release() {
 }
 
 test_leader() {
-  local term pids page=docs/how-to/elect-a-leader.md
+  local term pids routing=docs/how-to/elect-a-leader.md#send-requests-to-the-leader
   enter_project leader
-  deploy_leader $page
+  deploy_leader $election_steps
 
-  block $page yaml 2 | add_annotations
+  block $routing yaml 1 | add_annotations
   cp -r web one-service
   echo 'kubesup.dev/role: leader' | insert_after one-service/service.yaml '^  selector:' '    '
   expect 1 "kubesup check -k one-service" 'second Service'
-  block $page yaml 3 >>web/service.yaml
+  block $routing yaml 2 >>web/service.yaml
   kubectl config set-context --current --user=node >/dev/null
-  run_commands $page 1
+  run_commands $election_steps 1
   await "the second Service routes to the leader" 90 routes_to_leader
   pids=$(project_pids)
   edit_value
@@ -140,7 +142,7 @@ deploy_worker() { # PAGE
 test_stuck_worker() {
   local value instance=worker deploy="kubectl apply -k worker && kubesup rollout status deployment/worker --wait"
   enter_project stuck-worker restricted
-  deploy_worker docs/how-to/run-a-singleton-worker.md
+  deploy_worker $worker_steps
   # A window that equals the heartbeat limit sometimes detects the first value, but cannot detect the second.
   for value in stuck-1 stuck-8; do
     echo "queue = '$value'" >worker/values.toml
@@ -152,9 +154,9 @@ test_stuck_worker() {
 }
 
 test_worker() {
-  local old instance=worker page=docs/how-to/run-a-singleton-worker.md
+  local old instance=worker
   enter_project worker restricted
-  deploy_worker $page
+  deploy_worker $worker_steps
 
   sed -i 's/image: busybox/image: broken/' worker/deployment.yaml
   assert_release_stalls 'cannot load a library'
@@ -164,14 +166,14 @@ test_worker() {
   pass "worker: an image whose program cannot start stalls a release, and the previous release keeps working"
 
   echo 'queue = "mail"' >worker/values.toml
-  run_commands $page 2
+  run_commands $worker_steps 2
   await_output "started: orders stopped started: mail"
   expect 0 "kubesup leader transfer --service worker"
   await_output "started: orders stopped started: mail stopped started: mail"
   pass "worker: after an edit and a transfer, a slow worker finishes before the next one starts"
 
   # A leader that has not passed a check yet has more time.
-  run_commands $page 2
+  run_commands $worker_steps 2
   assert_hung_leader_is_replaced '[[ $(worker_output) == *"started: mail started: mail" ]]'
   expect 0 "kubectl delete -k worker --wait=false"
 }

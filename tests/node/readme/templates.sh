@@ -8,14 +8,15 @@ create_template_project() { run_commands "$templates#create-the-project" 1 2; }
 value_edit() { commands_of "$templates#edit-a-value" 1 | sed -n 1p; }
 edit_value() { run_lines "$(commands_of "$templates#edit-a-value" 1 | sed '$d')"; }
 add_secret_value() {
-  run_commands "$templates#add-a-password" 1
+  run_commands "$templates#read-values-from-a-secret" 1
   enable_secret
 }
 
 test_templates() {
   local before section=$templates#edit-a-value
   enter_project templates
-  assert_block_count $templates 12
+  # tests/docs/cluster.rs runs the two blocks about environment variables.
+  assert_block_count $templates 14
   create_template_project
   run_commands "$templates#create-the-project" 3
   assert_response Hello
@@ -94,7 +95,7 @@ test_stalls() {
 }
 
 test_secret() {
-  local old pod
+  local old pod removal=$templates#render-the-templates-before-you-remove-kubesup
   enter_project secret
   create_template_project
   add_secret_value
@@ -128,11 +129,11 @@ test_secret() {
   assert_only_successes
   pass "secret: a new Pod starts while a wrong password stalls an update, and an undo ends it. $(count_requests)"
 
-  run_commands "$templates#add-a-password" 1
+  run_commands "$templates#read-values-from-a-secret" 1
   sed -i '/kubesup.dev\/files:/d' web/deployment.yaml
-  run_commands "$templates#remove-kubesup" 1
-  block "$templates#remove-kubesup" yaml 1 >web/kustomization.yaml
-  remove_kubesup_from_project "$templates#remove-kubesup"
+  run_commands "$removal" 1
+  block "$removal" yaml 1 >web/kustomization.yaml
+  remove_kubesup_from_project "$removal"
   await_response 'Password: accepted'
   assert_only_successes
   pass "secret: the program keeps its values and its certificate without kubesup. $(count_requests)"
@@ -153,9 +154,9 @@ test_project_guides() {
   rm postgres/values.toml
   sed -i 's/name: udp-53/name: sql/' postgres/service.yaml
   expect 0 "kubesup check --strict -k postgres && kubectl apply -k postgres"
-  block docs/how-to/use-argo-cd-or-flux.md yaml 1 >>web/kustomization.yaml
-  add_snippets docs/how-to/bind-a-service.md
-  run_commands docs/how-to/bind-a-service.md 1
+  block docs/how-to/use-helm-and-gitops.md#keep-a-projects-previous-package yaml 1 >>web/kustomization.yaml
+  add_snippets docs/how-to/bind-a-service.md#bind-the-address
+  run_commands docs/how-to/bind-a-service.md#bind-the-address 1
   await "the Pods name the backend" 180 'every_pod serves "Database: $(backend)"'
   expect 0 "kubectl rollout status deployment/postgres && kubectl delete service postgres && kubectl apply -k postgres"
   await "the Pods name the new address" 90 'every_pod serves "Database: $(backend)"'
