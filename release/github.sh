@@ -5,7 +5,7 @@
 fail() { echo "$*" >&2; exit 1; } # MESSAGE
 
 for variable in GITHUB_SERVER_URL GITHUB_REPOSITORY GITHUB_REF_NAME GH_TOKEN; do
-  [ -n "${!variable:-}" ] || fail "cannot publish: $variable is not set; push a tag, or rehearse with make rehearse PART=publish"
+  [ -n "${!variable:-}" ] || fail "cannot publish: $variable is not set; push a tag, or run make rehearse PART=publish"
 done
 github_registry=ghcr.io
 # GitHub allows uppercase letters in the name of a repository, but an image name does not.

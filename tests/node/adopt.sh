@@ -2,6 +2,9 @@
 # Adopts existing workloads under traffic, and edits them. Called by tests/node/run.sh. The arguments select tests, and
 # the default is all tests except `adopt`, which readme.sh runs.
 #
+# The workloads are in tests/adoption: HAProxy, Mosquitto, CoreDNS, plain manifests and a base with two overlays. Other
+# tests restart nginx under its liveness probe, and compare the time of an edit with a project's.
+#
 # Node requirements: kubesup stock/nginx stock/haproxy stock/mosquitto stock/coredns registry
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail

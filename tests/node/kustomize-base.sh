@@ -3,6 +3,8 @@
 # Each image keeps its standard command and stop signal, and is configured from a ConfigMap. The namespace enforces the
 # restricted Pod Security Standard. Called by tests/node/run.sh.
 #
+# The tests cover a killed program after an invalid edit, each image's stop signal, and the deletion of a leader.
+#
 # Node requirements: kubesup nginx postgres
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

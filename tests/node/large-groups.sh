@@ -1,6 +1,10 @@
 #!/usr/bin/env bash
 # Tests a DaemonSet and a Deployment as large groups on three nodes, with the admission policy. Called by
 # tests/node/run.sh. It lowers the size above which a group is large, which only the binary of make test-node allows.
+# That binary has the Cargo feature test-size-limit.
+#
+# Both workloads pass an edit, a typo, a release and a lost node, and the Deployment scales across the threshold in both
+# directions. An edit must also stop while the Pods of the first tenth cannot reach the API server.
 #
 # Node requirements: kubesup-binary orphans three-nodes
 # shellcheck disable=SC2329 # `await` calls the conditions.

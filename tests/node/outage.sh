@@ -2,6 +2,8 @@
 # Fixes an outage in which every nginx is healthy but unready, while one Pod has a directory in place of its file. The
 # control is the same server in a plain Deployment. Called by tests/node/run.sh.
 #
+# kubesup must not roll the fix back. The script counts the failed requests of both workloads.
+#
 # Node requirements: kubesup nginx stock/nginx registry
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"

@@ -2,6 +2,32 @@
 # Runs the commands of the README, the tutorial and the guides for projects and charts, as a reader does. Called by
 # tests/node/run.sh. The arguments select tests, and the default is all tests.
 #
+# If a page shows a command's output in a `console` block, the test compares that block with the real output.
+#
+#   project, example           The README, and the demo in a cluster.
+#   adopt                      The adoption of nginx.
+#   tutorial                   The tutorial. Its edit must close none of 30 downloads.
+#   undo                       An undo must close none of 30 downloads, and the next apply must restore the checkout.
+#   experiment                 The experiment with which a reader chooses a reload.
+#   daily, file_environments   A project with an included file: an upgrade, a password, a certificate, overlays, and the
+#                              removal of kubesup under load.
+#   directory                  Files that are added to a live directory, and removed from it.
+#   renewal                    A certificate for a program without a reload.
+#   unknown_annotation, crash  A release with a misspelled annotation, and a killed program.
+#   password                   A program that quotes a mounted password, which no command may print in a pipeline.
+#   key, key_on_disk           A certificate's key must stay off the node's disk. A container also restarts while the
+#                              API server is down.
+#   project_token, chart_token A program, its hooks and its checks that try to read the token, and the chart's gate.
+#   templates, stalls, secret, environments, project_guides
+#                              A project with templates: edits, broken releases, a wrong password, the removal, overlays
+#                              and a bind.
+#   kinds, udp                 A StatefulSet, a DaemonSet, and Unbound under queries.
+#   leader, leader_release, worker, stuck_worker
+#                              A leader that is broken, frozen, disconnected from the API server, slow to stop, or hung
+#                              by a value.
+#   hang                       A frozen program, which must serve again.
+#   helm_3, helm_4, gate       The guide for charts.
+#
 # Node requirements: kubesup demo nginx unbound stock/nginx stock/unprivileged stock/busybox stock/broken registry helm helm-4
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail

@@ -1,4 +1,6 @@
 //! Tests `on-health-failure: restart` in real time, with an HTTP check and the default timing.
+//!
+//! To run only the long tests, use `cargo test hang::soak -- --ignored --test-threads=4`.
 #![expect(clippy::disallowed_methods, reason = "curl is a child of the test")]
 
 use std::time::Duration;

@@ -11,6 +11,11 @@ The tools come from conda-forge and PyPI. A tool that has no package for this pl
     TEST_KUBERNETES=newest          Compiles the newest supported Kubernetes, regardless of the other variables.
 
 A name such as helm@4 selects a second version of a tool, which the variables do not affect.
+
+Compiling a tool usually requires Go. You can interrupt an installation, or delete the cache.
+
+The default Kubernetes is the oldest supported version, which is KUBERNETES in this file. To update the newest version,
+edit k8s.io/kubernetes and its staging modules in kubernetes/go.mod.
 """
 
 import fcntl

@@ -1,4 +1,22 @@
-"""Runs the tests of tests/node/stock.sh concurrently. A test's name starts with the name of its image."""
+"""Runs the tests of tests/node/stock.sh concurrently. A test's name starts with the name of its image.
+
+Each test creates a project with one `kubesup init` command. Most then change it under slow requests:
+
+- With `--file`, the tests named IMAGE-file edit the file, deploy a typo, replace a Pod and fix the typo. No request may
+  fail, and no edit may replace a Pod. `--wait` must show the program's error, and the new Pod must start with the
+  previous file. Redis and the static program cannot reload, so they use `--reconfigure restart`. The tests with one Pod
+  stop the requests before they replace it.
+- With `--template`, the tests named after an image edit a value, deploy a typo, replace a Pod, revert the typo, and
+  undo a release. The project must fail no more requests than a plain Deployment, which has a readiness probe but no
+  `preStop` hook.
+
+An HTTP server must complete each request that it accepts, and a worker that has dropped privileges must not be able to
+read the token.
+
+The nginx image `unprivileged` has a user other than root and no `cp`, and `shell` has its command in shell form. The
+`unprivileged` projects add a file to conf.d or replace nginx.conf, and must still serve the image's own site with its
+mime.types. With `--file`, they also upgrade the image, and must then serve the new image's site.
+"""
 
 import os
 import shutil
