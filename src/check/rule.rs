@@ -94,7 +94,7 @@ rules! {
     LargeGroupRole "large-group-role" Warning "A workload or its autoscaler specifies more than 200 Pods, but the Role lacks the permission for a large group, so a canary rollout applies no edit";
     WorkloadRole "workload-role" Warning "The Role for a canary rollout does not match the kind or the name of the workload, so an edit does not wait for a rolling update";
     RolloutNoHealthCheck "rollout-no-health-check" Warning "A canary rollout has no health check, so it detects a bad edit only if the program exits or rejects the edit";
-    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "A canary rollout lacks a confirmation of its reload, or a reload for a Habitat package's ConfigMap of files, so an edit that the program ignores can reach every Pod";
+    RolloutUnconfirmedReload "rollout-unconfirmed-reload" Warning "With the canary, the program does not confirm its reload, or a Habitat package does not reload a ConfigMap of files, so an edit that the program ignores can reach every Pod";
     Recipe "recipe" Warning "The image has a recipe, but the container reloads without that recipe's restart rules, error pattern or confirmation, so an edit can succeed without taking effect";
     LeaderHealthCheck "leader-health-check" Warning "A leader has no health check, or one that only tests a port, so it keeps the Lease if its program hangs";
     LeaderCheckSetting "leader-check-setting" Warning "A leader has the `check` setting, which cannot test the leader's files on a follower";
@@ -103,10 +103,10 @@ rules! {
     // The Pod never starts.
     NotInstalled "not-installed" Error "No init container provides the kubesup executable";
     UnwritableLink "unwritable-link" Error "The path of a link is a mount point or in a read-only volume, or a linked directory is on a read-only root file system";
-    LinkWithoutVolume "link-without-volume" Warning "A link has no volume, although the root file system is read-only, or a linked directory has none in a container that does not run as root";
+    LinkWithoutVolume "link-without-volume" Warning "kubesup may be unable to create a link outside a volume, because the root file system is read-only, or because the link is a directory and the container does not run as root";
     SecretOnDisk "secret-on-disk" Error "kubesup must write the content of a Secret, but its root directory is not an emptyDir with `medium: Memory`";
     HostNetworkSysctl "host-network-sysctl" Error "A Pod with `hostNetwork` sets a network sysctl, which Kubernetes rejects";
-    ProbePort "probe-port" Warning "A probe requests /readyz or /livez outside kubesup's port, and health-check uses neither path, or it requests a path of the program at kubesup's port";
+    ProbePort "probe-port" Warning "A probe requests kubesup's /readyz or /livez at another port, or requests a path of the program at kubesup's port";
     ProbeDeadlock "probe-deadlock" Error "A liveness or startup probe uses kubesup's /readyz, /services or /census, which fail while kubesup waits, so the kubelet kills the container";
     MinMembers "min-members" Error "The group can never reach min-members, for example because the StatefulSet uses `OrderedReady`";
 }

@@ -44,8 +44,9 @@ pub enum FailOn {
 }
 
 const HELP: &str = "\
-Specify the manifests with -f or -k. The check covers only mistakes that are specific to kubesup, and
-does not evaluate permissions. See docs/reference/check.md for the rules.
+Specify the manifests with -f or -k. The check covers only mistakes that are specific to kubesup.
+In a Role, it tests only the rules for the workload and for a large group, so generate the Role
+with kubesup rbac. See docs/reference/check.md for the rules.
 
 Exit status: 0 if the check passes, 1 if the check finds errors, 64 for invalid usage.
 
