@@ -4,6 +4,20 @@
 //! from its watches, and the planner of a large group from its survey. The *trial* is one stability window on the canary,
 //! and in a large group also on a tenth of the Pods. The numbers refer to the [rules](crate#rules).
 //!
+//! ```text
+//!         new target
+//!             │        a member stays ready
+//!             ▼        with it for a window          all have it for a window
+//!    ┌────▶ Canary ───────────────────────▶ Proven ──────────────────────────▶ (stable)
+//!    │       │  │                            ▲ │
+//! failure    │  │ it repairs     stays ready │ │
+//! is lifted  │  └─ the canary ─▶ Repairing ──┘ │
+//!    │       ▼                     ▲   │       │
+//!    └──── Failed ─ a retry works ─┘   │       │
+//!            ▲                         │       │
+//!            └── a member fails it ────┴───────┘
+//! ```
+//!
 //! | Change | Function |
 //! |---|---|
 //! | An edit becomes the target. | [`Group::propose`] |

@@ -32,6 +32,29 @@
 //! After the canary, a tenth of the Pods must pass a stability window before the stage becomes
 //! [`Proven`](crate::Stage::Proven). Harm that affects few Pods then stops early. So does an edit that disconnects its
 //! Pods from the API server, although none of them can report a failure.
+//!
+//! Two silent Pods in that tenth stop the edit without failing it. One does not, because nodes also fail for other
+//! reasons. After the trial, the rollout continues even if a Pod disconnects after it has reported success.
+//!
+//! # Other differences from a small group
+//!
+//! - Each change that needs a slot waits a few seconds for a wave, including a Secret and a restart for endpoints. If
+//!   the planner is lost, the next wave waits for its lease: 20 seconds, or up to 4 minutes if the rollout had stalled.
+//! - A wave is sized a few seconds before its Pods restart. If another Pod fails in that time, one more Pod is
+//!   unavailable than the budget allows.
+//! - A timeout frees no budget. A Pod that stops reporting during its change counts for as long as it is ready. So does
+//!   a Pod that an edit or a Secret has made unavailable, until it recovers or is deleted. A Pod that was already
+//!   unavailable reduces only the number of Pods that may restart.
+//! - A new Secret retries a rejected edit only while the Pod that rejected it still exists.
+//! - An edit that begins to read the peers is rejected. With at most [`MAX_MEMBERS`] Pods, the group becomes small
+//!   instead.
+//! - An idle group has no planner. It learns of a scale-down only from its terminating Pods, so it stays large until
+//!   the next edit or release if they all disappear without a shutdown. It repairs a missing report at the next change,
+//!   or when `kubesup rollout status --wait` requests an audit.
+//! - No planner can work without the permissions for the reports, the peers and the workload. A rollback then keeps the
+//!   budget only on average, and no edit becomes stable. A Pod that is down still takes an edit. If an outage gives the
+//!   edit to every Pod in that way, and a later edit fails, a new Pod starts with the older stable revision. It can then
+//!   allow what its peers deny.
 
 mod census;
 mod planner;

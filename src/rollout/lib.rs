@@ -83,6 +83,30 @@
 //! Without a usable state, a healthy member keeps its revision, and other members follow the latest revision. A
 //! restart or a Secret proceeds after it has waited for `rollout-timeout` without a usable state.
 //!
+//! # Known limits
+//!
+//! The rules aim to do no worse than a rolling update. These cases remain, and `tests/simulation/README.md` lists the
+//! exceptions that the simulation accepts.
+//!
+//! - If no old Pod survives a release, a later Pod of the previous template first starts with the release's edit. That
+//!   happens after an undo with `Recreate` or a StatefulSet of one, or if the last old Pod is deleted during a stall.
+//!   The Pod returns to the stable revision only if its program exits or its container is killed.
+//! - A stalled Deployment scales both templates, and a StatefulSet or a DaemonSet can recreate a Pod from the new one.
+//!   Only Pods of the previous template avoid the release's edit.
+//! - A renewal during a stalled update also loads the Secrets of that release, so a harmful one breaks the first Pod.
+//! - A canary that is deleted fails nothing, so a scale-down can give a bad edit to a second Pod, with a new window.
+//! - In an overloaded cluster, the leader can take a slot before some followers. Restarts can then cause a second
+//!   failover.
+//! - An edit with which a restarted leader never becomes healthy fails only after two members have been the leader for
+//!   90 seconds each.
+//! - If the leader's reload hides a failure, the followers make an edit stable although the leader has refused it.
+//! - An edit that breaks only a liveness probe can spread if an `exec` or `httpGet` `preStop` hook outlasts 30 seconds.
+//! - A program that ignores an unconfirmed reload also ignores the rollback of a later edit, and must restart. That
+//!   happens after one window if another Pod works, and otherwise after `rollout-timeout`. After a revert to an edit
+//!   that the program ignores, the running Pods keep the reverted edit, and a new Pod does not.
+//! - If the reload of a return fails and the program is healthy, the program keeps running with the failed edit.
+//! - A restart for an edit does not run the container's `postStart` hook again.
+//!
 //! # A member that is alone
 //!
 //! With [`Scope::Alone`], a member sends no requests, and is always available. It has the same states, and these
@@ -94,6 +118,9 @@
 //! - The [`Handover`] carries a failure to the next container, in place of the state object.
 //! - No other Pod can test the edit, so an exit or a refused reload counts even if the member was down. For the same
 //!   reason, a failure expires, in case its cause was an outage.
+//! - A program that was already failing has five minutes to become healthy, because the edit can be a part of the fix.
+//! - If the kubelet stops the container gracefully, as after a failed liveness probe, the next container rolls back only
+//!   if the program was never healthy in the previous one. That rollback needs the cache, which local mode lacks.
 //!
 //! # Contract with the service
 //!

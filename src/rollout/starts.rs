@@ -2,6 +2,11 @@
 //!
 //! A revision becomes stable if the running programs work with it. A reload can ignore a setting that prevents a start,
 //! so only a start shows that new Pods work too.
+//!
+//! After a failed start, the canary of each edit restarts as a test. With one replica, that test is an outage. A revert
+//! to the last revision that has started needs no test. An edit that fails the test still reaches every Pod, because its
+//! reload works, and the group keeps reporting the failure. A restart can also succeed only because an earlier program
+//! has left a file behind. A new Pod then falls back, and the group reports the failure again.
 
 use std::time::Duration;
 

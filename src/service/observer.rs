@@ -1,4 +1,8 @@
 //! Builds the observed state from watch updates, or from the cache if the cluster state does not sync in time.
+//!
+//! After a start from the cache, all ConfigMaps and Secrets keep their cached versions until every one of them can be
+//! read. Each bind keeps its cached members until they can be read. Templates see no leader meanwhile, and the Pod tries
+//! to acquire the Lease only after it has read all of its objects again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

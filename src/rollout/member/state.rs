@@ -1,4 +1,20 @@
-//! Defines the states of a member. ARCHITECTURE.md has the diagram, which omits these transitions:
+//! Defines the states of a member.
+//!
+//! ```text
+//!  Waiting
+//!     │ first revision
+//!     ▼        healthy             another revision
+//!  Starting ───────────▶ Steady ────────────────────▶ Trying ◀──────┐
+//!                         ▲  ▲                         │  │         │
+//!                         │  └──────── stable ─────────┘  │ fails   │ works, or the
+//!                         │                               ▼         │ failure is lifted
+//!                         └─────────── works ───────── Returning    │
+//!                                                       │    ▲      │
+//!                                the fallback fails too ▼    │fails │
+//!                                                      Retrying ────┘
+//! ```
+//!
+//! The diagram omits these transitions:
 //!
 //! - A new edit, a return or a retry can begin in any state.
 //! - `Starting` leads to `Trying` if the program becomes healthy before it has loaded an edit.

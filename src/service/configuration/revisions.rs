@@ -7,6 +7,10 @@
 //! A rejected source keeps its accepted version, and is validated again with backoff if the error is temporary. In a
 //! new container, the accepted revision comes from the cache.
 //!
+//! The annotations and their ConfigMaps are one source, so a rejected ConfigMap also blocks an annotation that switches
+//! to another Secret. Sources that change together are first validated together, so a template can follow a renamed key
+//! of a Secret. If that fails, each is validated alone, so a broken template does not block a certificate renewal.
+//!
 //! This module knows nothing about the program's exits or health.
 
 mod deletion_delay;

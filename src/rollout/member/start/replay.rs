@@ -10,6 +10,18 @@
 //! The program thus loads what its peers have loaded, in the same order. If C revokes access and the program silently
 //! ignores D, the new Pod denies that access too. The Pod is neither ready nor a candidate for leadership meanwhile.
 //!
+//! | Situation | Behavior |
+//! |---|---|
+//! | The program runs, but is never healthy. | After `rollout-timeout`, it restarts once, with the last revision that has started. |
+//! | The same in the canary's test, or after the group has reported it. | The wait is twice the time of an earlier start, and one window. |
+//! | The program runs with an older revision, but is not healthy. | After one window, it reloads the next revision, which can be the fix. |
+//! | No revision starts, or a reload fails or needs a restart. | The program stops, and keeps trying the attempted revision. Another round follows with backoff. |
+//! | An older revision is missing or damaged. | The replay goes no further back, because that revision may have revoked access. |
+//! | The API server is unreachable. | The older revisions cannot be read, so the program keeps trying the attempted revision. |
+//!
+//! Each older revision opens the program's persistent data. A startup setting that no restart rule lists keeps its
+//! value from the revision that has started, which can be newer than the value in the other Pods.
+//!
 //! A replay is a part of one attempt. It replaces the [`AttemptSpec`] that the service receives, and the other rules
 //! see only a program that is still starting. Every function here is pure, and `replay_facts.rs` connects the member.
 
