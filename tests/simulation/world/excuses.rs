@@ -1,4 +1,4 @@
-//! Defines the situations in which a guarantee does not hold. `docs/explanation/rollout-guarantees.md` describes each.
+//! Defines the situations in which a guarantee does not hold. `tests/simulation/README.md` describes each.
 //!
 //! An excuse needs a cause in the schedule, the programs or the requests in flight. A service's status or the rollout state
 //! can rule an excuse out, but never provides one. An excuse counts only if a guarantee would be violated.
