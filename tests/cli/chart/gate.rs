@@ -90,7 +90,7 @@ fn own_chart_renders_same_gate_as_command() {
 #[test]
 #[ignore = "needs kubectl: run make test"]
 fn flux_recipe_changes_job_with_each_edit() {
-    let page = include_str!("../../../docs/how-to/use-argo-cd-or-flux.md");
+    let page = include_str!("../../../docs/how-to/use-helm-and-gitops.md");
     let (_, block) = page.split_once("   replacements:").expect("the recipe");
     let block = block
         .split("```")

@@ -268,7 +268,7 @@ fn check_tests_file_that_program_reads() {
 
 #[test]
 fn chart_guide_has_rules_of_recipe() {
-    let page = repository().join("docs/how-to/add-kubesup-to-a-chart.md");
+    let page = repository().join("docs/how-to/use-helm-and-gitops.md");
     let page = fs::read_to_string(page).expect("a page");
     let block = page.split("```").find_map(|it| it.strip_prefix("yaml\n"));
     let (_, printed) = bash(&TestDir::new(), "kubesup recipes nginx");

@@ -1,4 +1,4 @@
-# The values that add kubesup to the chart, as in docs/how-to/add-kubesup-to-a-chart.md. `Trial.configure` adds the init
+# The values that add kubesup to the chart, as in docs/how-to/use-helm-and-gitops.md. `Trial.configure` adds the init
 # container, the command, and the annotations that depend on the program or the scenario.
 checksum: false
 podAnnotations:

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # readme.sh defines the variables.
 # Follows the guide for charts under load, as the administrator of a restricted namespace. Sourced by readme.sh.
 
-guide=docs/how-to/add-kubesup-to-a-chart.md
+guide=docs/how-to/use-helm-and-gitops.md
 gated_upgrade="helm upgrade web ./own-chart -f kubesup.yaml"
 
 web_containers() { containers --selector=app=web; }
@@ -17,9 +17,9 @@ assert_serving() { # PATTERN, which matches a header or the body
 }
 
 install_chart() {
-  [ "$(grep -c '```sh' "$root/$guide") $(grep -c '```yaml' "$root/$guide")" = "8 1" ] ||
-    fail "expected eight sh blocks and one yaml block in $guide"
-  run_commands $guide 1
+  [ "$(grep -c '```sh' "$root/$guide") $(grep -c '```yaml' "$root/$guide")" = "8 4" ] ||
+    fail "expected eight sh blocks and four yaml blocks in $guide"
+  run_commands "$guide#prerequisites" 1
   original_spec=$(web_spec) original_objects=$(all_objects)
   start_load
 }
@@ -34,8 +34,8 @@ start_load() {
 }
 
 add_kubesup() {
-  block $guide yaml 1 >kubesup.yaml
-  run_commands $guide 2 3
+  block "$guide#set-the-values" yaml 1 >kubesup.yaml
+  run_commands "$guide#add-the-role" 1 2
   await_three_pods
   expect 0 "kubectl exec deployment/web -- cat /proc/1/comm" '^kubesup$'
   assert_serving '^Hello$'
@@ -45,16 +45,16 @@ add_kubesup() {
 make_edits() {
   local before
   before=$(web_containers)
-  run_commands $guide 4
+  run_commands "$guide#make-an-edit" 1
   assert_serving '^Bonjour$'
-  expect 0 "$(commands_of $guide 5 | sed -n 1p)"
+  expect 0 "$(commands_of "$guide#make-an-edit" 2 | sed -n 1p)"
   # The chart has a Secret, and the reader has a terminal.
-  expect 1 "$(commands_of $guide 5 | sed 1d) --show-output" 'invalid return code "oops"'
+  expect 1 "$(commands_of "$guide#make-an-edit" 2 | sed 1d) --show-output" 'invalid return code "oops"'
   assert_serving '^Bonjour$'
   [ "$(web_containers)" = "$before" ] || fail "an edit replaced a Pod or restarted a container"
   pass "$suite: every Pod reloads a good edit, and --wait reports a typo. $(count_requests)"
 
-  run_commands $guide 6
+  run_commands "$guide#make-an-edit" 3
   [ "$(web_containers)" != "$before" ] || fail "no Pod was replaced"
   expect 0 "kubectl get configmap web -o yaml" 'return oops'
   assert_serving '^Bonjour$'
@@ -78,7 +78,8 @@ revert_typo() { # ROLLBACK_FLAG
 }
 
 remove_kubesup() {
-  run_commands $guide 4 7 8
+  run_commands "$guide#make-an-edit" 1
+  run_commands "$guide#remove-kubesup-from-a-helm-release" 1 2
   await_three_pods
   assert_serving '^Bonjour$'
   [ "$(web_spec)" = "$original_spec" ] || fail "the Deployment differs from the original: $(web_spec)"

@@ -75,7 +75,7 @@ class GuideChart(PlainChart, Project):
 
     def install(self) -> None:
         values, manifests, rbac = (self._directory / name for name in ("kubesup.yaml", "all.yaml", "rbac.yaml"))
-        values.write_text(blocks("docs/how-to/add-kubesup-to-a-chart.md", "yaml")[0])
+        values.write_text(blocks("docs/how-to/use-helm-and-gitops.md", "yaml")[0])
         manifests.write_text(self._output_of("HELM", "template", "web", *self._chart(), f"--values={values}"))
         rbac.write_text(self._kubesup("rbac", "-f", str(manifests), "-n", self.namespace))
         self._kubesup("check", "--strict", "-f", str(manifests), "-f", str(rbac), "-n", self.namespace)
