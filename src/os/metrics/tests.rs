@@ -193,7 +193,8 @@ fn recorded_values_are_exported() {
 
 #[test]
 fn reference_lists_exactly_registered_metrics() {
-    let reference = include_str!("../../../docs/reference/metrics.md");
+    let page = include_str!("../../../docs/how-to/alerts.md");
+    let (_, reference) = page.split_once("\n## Metrics\n").expect("the section");
     let listed: Vec<&str> = reference
         .lines()
         .filter_map(|line| line.strip_prefix("| `"))
