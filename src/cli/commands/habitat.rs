@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn reference_lists_replacement_for_each_flag() {
-        let reference = include_str!("../../../docs/reference/flags.md");
+        let reference = include_str!("../../../docs/how-to/migrate-from-habitat.md");
         for IgnoredFlag {
             long,
             short,
@@ -150,11 +150,10 @@ mod tests {
         } in IGNORED
         {
             let short = short.map(|short| format!(", `-{short}`"));
-            let row = format!(
-                "| `--{long}`{} | {replacement} |",
-                short.unwrap_or_default()
-            );
-            assert!(reference.contains(&row), "{row}");
+            let flag = format!("`--{long}`{}", short.unwrap_or_default());
+            let end = format!(" | {replacement} |");
+            let mut rows = reference.lines().filter_map(|row| row.strip_suffix(&end));
+            assert!(rows.any(|flags| flags.contains(&flag)), "{flag}{end}");
         }
     }
 }
