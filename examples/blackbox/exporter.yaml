@@ -1,5 +1,5 @@
 # Reloads a program with an HTTP request instead of a hook, so the image does not need a shell.
-# See docs/how-to/reload-without-a-script.md.
+# See docs/how-to/check-and-reload.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -65,6 +65,17 @@ edit_during_downloads() {
   pass "tutorial: an edit of the file keeps every Pod, and closes none of 30 downloads"
 }
 
+# Follows the troubleshooting guide, while the ConfigMap has the tutorial's typo.
+explain_typo() {
+  local revision section=docs/how-to/troubleshoot.md#why-did-my-edit-fail
+  expect 1 "$(commands_of "$section" 1)"
+  assert_shown "$section" 1
+  revision=$(sed -n 's/^See the edit: .* --revision //p' output)
+  expect 0 "$(commands_of "$section" 2 | sed -E "s/[0-9a-f]{12}/$revision/")"
+  assert_shown "$section" 2
+  pass "tutorial: the troubleshooting guide's commands show the cause and the changed line"
+}
+
 test_tutorial() {
   local before section
   enter_project tutorial
@@ -79,6 +90,7 @@ test_tutorial() {
   edit_as_shown "$section"
   expect 1 "$(commands_of "$section" 1)"
   assert_shown "$section"
+  explain_typo
   before=$(project_containers)
   run_commands "$tutorial#lose-a-pod" 1
   await_response Bonjour
@@ -105,7 +117,7 @@ test_tutorial() {
 
 # Runs the experiment with which a reader chooses a reload.
 test_experiment() {
-  local section=docs/how-to/reload-without-a-script.md#try-the-program-first steps
+  local section=docs/how-to/check-and-reload.md#try-the-program-first steps
   enter_project experiment
   assert_block_count "${section%#*}" 6
   run_commands "$section" 1
