@@ -42,10 +42,11 @@ adoption:
 example: {image: caddy, file: Caddyfile}
 tested-version: 2.11.2
 reload-cost: >-
-  A reload can reset a connection that has just been opened: 8 of 9,316 requests failed during 15 reloads. It closes
-  idle keep-alive connections, and by default the WebSockets of a `reverse_proxy`.
+  A reload can reset a connection that has just been opened. It closes idle keep-alive connections, and by default the
+  WebSockets of a `reverse_proxy`.
 notes: |
-  The reload uses Caddy's admin endpoint, which is enabled by default. With `admin off`, every edit restarts Caddy.
+  The reload needs Caddy 2.4 or later. It uses the admin endpoint, which is enabled by default. With `admin off`, every
+  edit restarts Caddy.
 
   - If Caddy obtains its own certificates, give it a volume at `/data` or a shared `storage`. The image declares no
     volume, so each new Pod would otherwise request them again.

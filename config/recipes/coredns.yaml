@@ -28,9 +28,7 @@ adoption:
       message: before version 1.9.4, a reload waits for the whole lameduck period; set it to 5s, or use a later image
 example: {image: coredns/coredns, file: Corefile}
 tested-version: 1.15.0
-reload-cost: >-
-  A reload empties the cache, and closes the open TCP connections. Ten reloads failed 3 of 21,000 queries over TCP, and
-  none of 44,000 over UDP.
+reload-cost: A reload empties the cache, and closes the open TCP connections, which can fail a query over TCP.
 notes: |
   CoreDNS has no command that tests a file. It rejects an invalid file during the reload, and keeps the previous
   configuration.

@@ -49,12 +49,13 @@ adoption:
 example: {image: haproxy, file: haproxy.cfg}
 tested-version: "2.6"
 reload-cost: >-
-  None of 7,202 requests failed during 5 reloads, but idle keep-alive connections were closed. If HAProxy cannot bind a
-  new address, it stops accepting connections for 2 seconds before it refuses the reload.
+  No request fails, but idle keep-alive connections are closed. If HAProxy cannot bind a new address, it briefly stops
+  accepting connections before it refuses the reload.
 notes: |
   On `SIGUSR2`, HAProxy starts a new worker, and the old worker keeps its sessions and its memory until they end. To
   limit that time, set `hard-stop-after`.
 
   - If your own command runs HAProxy without the image's entrypoint, add the flags `-W -db`.
-  - Do not pass `-q`, which hides the confirmation. `-db` overrides `quiet` and `daemon` in the file.
+  - The confirmation needs HAProxy 2.5 or later. Do not pass `-q`, which hides it. `-db` overrides `quiet` and `daemon`
+    in the file.
   - The `maxconn` of a `server` needs no restart.

@@ -33,7 +33,7 @@ adoption:
       message: ErrorLogFormat changes the line that confirms a reload; remove it, or pass --reconfigure-confirm
 example: {image: httpd, file: httpd.conf}
 tested-version: 2.4.72
-reload-cost: None of 3,897 requests failed during 5 reloads, but the event MPM closed its idle keep-alive connections.
+reload-cost: No request fails, but the event MPM closes its idle keep-alive connections.
 notes: |
   On `SIGUSR1`, httpd replaces each worker after the worker has finished its requests. kubesup reads the confirmation
   from the error log, so keep `ErrorLog` on stderr, as the image's own file does, and do not set `ErrorLogFormat`.

@@ -90,13 +90,14 @@ adoption:
       message: the check needs Mosquitto 2; use a later image
 example: {image: "eclipse-mosquitto:2.0", file: mosquitto.conf}
 tested-version: 2.0.20
-reload-cost: Clients stay connected, unless the new files no longer admit them. Five reloads failed none of 14,000 requests.
+reload-cost: Clients stay connected, unless the new files no longer admit them.
 notes: |
-  The project runs a single broker, because Mosquitto does not share messages between brokers. The check finds typos, and
-  also a missing certificate, password file or ACL file.
+  The project runs a single broker, because Mosquitto does not share messages between brokers. The check needs
+  Mosquitto 2. It finds typos, and also a missing certificate, password file or ACL file.
 
   - Keep the log on stderr or stdout, and include the types `error` and `information` if you set `log_type`.
-  - [Put the `password_file` in a Secret](#add-a-password). To reload an `acl_file`, add `--file acl`.
+  - [Put the `password_file` in a Secret](../how-to/operate-a-project.md#add-a-password). To reload an `acl_file`, add
+    `--file acl`.
   - With `persistence true`, set `persistence_location /mosquitto/data/`, which is on the claim.
   - Each reload of Mosquitto 2.0 resets `max_connections`, `max_qos` and `max_topic_alias`. If your file sets one of
     them, every edit restarts the broker.

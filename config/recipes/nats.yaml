@@ -70,9 +70,12 @@ adoption:
 example: {image: "nats:alpine", file: nats-server.conf}
 tested-version: 2.9.10
 reload-cost: >-
-  Clients stay connected. During five reloads, each of 30 subscribers got all 1,900 messages. However, NATS 2.9 can drop a
-  message for a new subscriber at that moment, or skip a subject mapping.
+  Clients stay connected. During the reload, NATS 2.9 can drop a message for a new subscriber, or skip a subject
+  mapping.
 notes: |
   The project runs a single server, because servers share messages only in a cluster. The image declares no volume. If
   you enable JetStream, add a claim for its `store_dir` to the StatefulSet. Do not set `log_file` or `syslog`, because
   kubesup reads the result of a reload from stderr.
+
+  Configure the server's name, its cluster, JetStream and TLS in the file, and not with flags. A reload replaces the
+  values of those flags with the file's.

@@ -59,9 +59,10 @@ adoption:
       message: the flag -q hides the error of a failed reload; remove it from the command
 example: {image: edoburu/pgbouncer, file: pgbouncer.ini}
 tested-version: 1.18.0
-reload-cost: Clients stay connected, and keep their sessions. Four reloads failed none of 6,000 new connections.
+reload-cost: Clients stay connected, and keep their sessions.
 notes: |
-  [Put `userlist.txt` in a Secret](#add-a-password), and do not write a password in the `[databases]` section.
+  [Put `userlist.txt` in a Secret](../how-to/operate-a-project.md#add-a-password), and list that name under the
+  generator's `files` in place of `password`. Do not write a password in the `[databases]` section.
 
   The check finds typos, and also a missing `auth_file` or certificate. Neither it nor the health check connects to
   PostgreSQL, so kubesup does not notice a wrong host in `[databases]`.

@@ -41,8 +41,8 @@ adoption:
 example: {image: "php:fpm", file: php-fpm.conf}
 tested-version: "8.2"
 reload-cost: >-
-  None of 4,536 requests failed during 5 reloads. New requests wait until every old worker has exited. With one idle
-  FastCGI connection open, that took the whole `process_control_timeout`.
+  No request fails, but new requests wait until every old worker has exited. If an idle FastCGI connection is open, that
+  takes the whole `process_control_timeout`.
 notes: |
   `daemonize` and `error_log` keep PHP-FPM in the foreground, where kubesup can read its log. Without
   `process_control_timeout`, a reload aborts the requests in progress. Keep it at least 2 seconds below

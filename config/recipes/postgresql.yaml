@@ -30,7 +30,8 @@ example: {image: "postgres:17", file: postgresql.conf}
 tested-version: "18.6"
 reload-cost: Each edit closes all connections.
 notes: |
-  Before you deploy the project, [add the superuser's password](#add-a-password) as the file `password`.
+  Before you deploy the project, [add the superuser's password](../how-to/operate-a-project.md#add-a-password) as the
+  file `password`. The recipe already tells the image to read it.
 
   A reload would skip common settings, such as `shared_buffers` and `max_connections`, so each edit restarts PostgreSQL.
   The check rejects a typo in `postgresql.conf` first, and the database keeps running. The check does not read

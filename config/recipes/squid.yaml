@@ -43,8 +43,8 @@ adoption:
 example: {image: ubuntu/squid, file: squid.conf}
 tested-version: "5.7"
 reload-cost: >-
-  Squid closes its port while it reads the files, and refuses new connections in that time. With a short file, that took
-  13 to 26 ms. The cache stays. Each open connection gets one more response, with `Connection: close`.
+  Squid closes its port while it reads the files, and refuses new connections in that time. The cache stays. Each open
+  connection gets one more response, with `Connection: close`.
 notes: |
   Squid always waits for the whole `shutdown_lifetime` before it exits, and then aborts the remaining requests. Set it to
   the duration of your longest request, and keep it below the Pod's grace period. Without `max_filedescriptors`, Squid

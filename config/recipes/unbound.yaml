@@ -55,9 +55,7 @@ adoption:
       message: 'Unbound confirms a reload in its log, which goes to a file; set logfile: ""'
 example: {image: klutchell/unbound, file: unbound.conf}
 tested-version: 1.17.1
-reload-cost: >-
-  A reload closes the open TCP connections, and delays queries by up to 0.2 seconds. Five reloads failed 3 of 4,700 queries
-  over TCP, and none of 21,000 over UDP.
+reload-cost: A reload briefly delays queries. It closes the open TCP connections, which can fail a query over TCP.
 notes: |
   Also add an `access-control` line for your clients. To run one resolver on each node, see
   [Run a node agent](../how-to/run-a-node-agent.md).
@@ -65,9 +63,9 @@ notes: |
   The reload needs Unbound 1.17.1 or later. It keeps the cache unless you change the size of a cache, so a new forwarder
   affects a cached name only after its TTL.
 
-  Unbound reloads a renewed TLS certificate only since version 1.25. If you serve TLS, name that version or a later one in
-  the image's tag, as in `klutchell/unbound:1.26.0`. Otherwise, the recipe adds an `always:` rule to `restart-if-changed`,
-  and every change restarts an Unbound that has a `tls-service-pem`. The recipe also adds the rule for an image from another
-  repository, because its tag need not be Unbound's version. If that image has Unbound 1.25 or later, delete the rule.
+  A reload applies a renewed TLS certificate only with Unbound 1.25 or later. Unless the image's tag shows such a
+  version, as `klutchell/unbound:1.26.0` does, the recipe adds an `always:` rule to `restart-if-changed`. Every change
+  then restarts an Unbound that has a `tls-service-pem`. The recipe cannot tell the version of an image from another
+  repository, so delete the rule yourself if that image is recent enough.
 
   The health check does not depend on another DNS server, so it does not notice a wrong forwarder.

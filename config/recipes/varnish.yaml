@@ -49,7 +49,7 @@ adoption:
       message: the check lacks the command's vcl_path or vmod_path; pass --check with varnishd -C and the same -p and -f
 example: {image: varnish, file: default.vcl}
 tested-version: "7.1"
-reload-cost: None of 5,167 requests failed during 5 reloads, and idle connections stayed open.
+reload-cost: No request fails, and idle connections stay open.
 notes: |
   Put the required subroutine before your own `vcl_recv`. Varnish then responds to the health check itself, so that an
   outage of the backend does not take the cache out of service.

@@ -69,6 +69,7 @@ fn entry(recipe: &Recipe) -> String {
     paragraphs.join("\n\n") + "\n\n"
 }
 
+/// Omits the requirements, because `kubesup adopt` prints each unmet one with its fix.
 fn adoption(adoption: &Adoption) -> Vec<String> {
     let mut paragraphs = Vec::new();
     if !adoption.env.is_empty() {
@@ -78,12 +79,6 @@ fn adoption(adoption: &Adoption) -> Vec<String> {
     if adoption.needs_command {
         let text = "The reload works only with the recipe's own command, which an adopted workload therefore needs.";
         paragraphs.push(text.to_owned());
-    }
-    if !adoption.requirements.is_empty() {
-        let mut rows = vec!["| `kubesup adopt` stops with | Fix |\n|---|---|".to_owned()];
-        let messages = adoption.requirements.iter().map(|it| &it.message);
-        rows.extend(messages.map(|it| format!("| {} |", it.replacen("; ", " | ", 1))));
-        paragraphs.push(rows.join("\n"));
     }
     paragraphs
 }

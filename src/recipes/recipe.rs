@@ -79,7 +79,7 @@ pub struct Recipe {
     pub example: Option<Example>,
     /// The version of the program with which the tests run.
     pub tested_version: String,
-    /// The measured effect of a reload on clients.
+    /// The effect of a reload on clients.
     pub reload_cost: Option<String>,
     /// Markdown for the reference page.
     pub notes: Option<String>,

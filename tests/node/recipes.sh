@@ -168,7 +168,7 @@ test_postgres() {
   [ "$(sql 'show shared_buffers') $(sql 'select count(*) from numbers')" = '32MB 1000' ] || fail "the new Pod lacks the rows or the edit"
   pass "$suite: 1000 rows survive a typo, an edit and a new Pod"
 }
-# Follows "Add a password" in docs/reference/recipes.md.
+# Follows "Add a password" in docs/how-to/operate-a-project.md.
 enable_password() {
   sed -i '/^# secretGenerator:/,$s/^# //' app/kustomization.yaml
   sed -i '/# - {name: secrets,/s/# //' app/statefulset.yaml
