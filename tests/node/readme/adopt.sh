@@ -2,6 +2,7 @@
 # Adopts the workloads in tests/adoption, as the README and the guide describe. Sourced by readme.sh and ../adopt.sh.
 
 adoption=docs/how-to/adopt-a-workload.md
+adoption_removal=docs/how-to/operate-a-project.md#remove-kubesup-from-an-adopted-workload
 workload=deployment/web
 
 commit() { git add deploy && git commit --quiet --message "$1"; } # MESSAGE
@@ -29,10 +30,10 @@ replace_a_pod() {
 revert_adoption() {
   git checkout --quiet -- deploy && git clean --quiet --force deploy
   apply_edit 0
-  run_lines "$(commands_of "$adoption#remove-kubesup" 1 | sed "s|deployment/web|$workload|")"
+  run_lines "$(commands_of "$adoption_removal" 1 | sed "s|deployment/web|$workload|")"
   await_old_pods
   [ -z "$(project_pods '{.spec.initContainers[*].name}' | xargs)" ] || fail "a Pod still has kubesup"
-  run_commands "$adoption#remove-kubesup" 2
+  run_commands "$adoption_removal" 2
   replace_a_pod
   await_old_pods
 }
@@ -40,7 +41,7 @@ revert_adoption() {
 test_adopt() {
   local before
   enter_repository adopt nginx
-  assert_block_count $adoption 9
+  assert_block_count $adoption 7
   issue_certificate first
   deploy_original
   await "the Service responds" 30 'serves "$(service_address)" Hello'

@@ -1,9 +1,11 @@
 # shellcheck shell=bash disable=SC2154 # readme.sh and project.sh define the variables.
-# Follows the guides to create and to operate a project. The test `hang` covers the other sections. Sourced by readme.sh.
+# Follows the guides to create a project and to operate a workload. hang.sh, environments.sh and adopt.sh cover the
+# other sections. Sourced by readme.sh.
 
 create=docs/how-to/create-a-project.md
 daily=docs/how-to/operate-a-project.md
 certificate=$daily#add-and-renew-a-certificate
+project_removal=$daily#remove-kubesup-from-a-project
 
 # Creates a project with an included file in a subdirectory.
 create_file_project() {
@@ -19,10 +21,13 @@ add_password() {
   run_commands "$daily#add-a-password" 1
   enable_secret
 }
+write_site() { block "$daily#add-a-site-or-another-file" nginx 1 >"$(quoted "$1" "$2")"; } # SECTION PATH_PREFIX
+serves_site() { [ "$(curl -fsS --max-time 5 --header 'Host: wiki.example' "$1")" = "$2" ]; } # ADDRESS BODY
 add_file() {
-  echo 'server { listen 81; return 200 Admin; }' >web/files/admin.conf
-  echo '- files/admin.conf' | insert_after web/kustomization.yaml '- files\/default.conf' '      '
-  sed -i "s|kubesup.dev/link: \"[^\"]*|&,$(quoted "$daily#add-a-file" files/admin.conf=)|" web/deployment.yaml
+  local section=$daily#add-a-file-to-a-project
+  write_site "$section" web/files/wiki
+  quoted "$section" '- files/' | insert_after web/kustomization.yaml '- files\/default.conf' '      '
+  sed -i "s|kubesup.dev/link: \"[^\"]*|&,$(quoted "$section" files/wiki.conf=)|" web/deployment.yaml
 }
 upgrade_image() {
   local image
@@ -67,7 +72,7 @@ remove_kubesup_from_project() { # SECTION [MOUNT VOLUME], to keep in addition
     /volumeMounts:/,$d' web/deployment.yaml
   sed 1,3d <<<"$fields" >>web/deployment.yaml
   sed -n 1p <<<"$fields" >>web/deployment.yaml
-  run_commands "$daily#remove-kubesup" 1
+  run_commands "$project_removal" 1
   await "the old Pods are deleted" 90 'every_pod serves_tls Hello'
   expect 0 "kubectl delete pod $(project_pods '{.metadata.name}' | sed -n 1p)"
   await "a new Pod starts without the Role" 90 'every_pod serves_tls Hello'
@@ -78,7 +83,7 @@ test_daily() {
   local before additions resources=$daily#set-resources-and-autoscale
   enter_project daily
   assert_block_count $create 6
-  assert_block_count $daily 9
+  assert_block_count $daily 15
   create_file_project
   run_commands "$create#steps" 3
   assert_shown "$create#steps" 2
@@ -88,6 +93,7 @@ test_daily() {
   send_requests
 
   add_password
+  block "$daily#add-a-password" yaml 1 | insert_after web/deployment.yaml 'name: main' '          '
   upgrade_image
   add_file
   add_certificate
@@ -97,7 +103,8 @@ test_daily() {
   await "three Pods have the certificate" 90 'every_pod serves_tls Hello'
   serves_tls "$(service_address)" Hello || fail "the Service lacks the certificate"
   expect 0 "kubectl get deployment web -o wide" ' nginx:[0-9]'
-  expect 0 "kubectl exec deployment/web -- curl -s localhost:81" '^Admin$'
+  every_pod serves_site Wiki || fail "a Pod lacks the second site"
+  expect 0 "kubectl exec deployment/web -- sh -c 'test \"\$PASSWORD\" = hunter2'"
   expect 0 "kubectl exec deployment/web -- cat /etc/secrets/password" '^hunter2$'
   pass "daily: one release adds an image, a file, a password and a certificate"
 
@@ -114,9 +121,9 @@ test_daily() {
   pass "daily: a renewed certificate and a new autoscaler keep the Pods"
 
   additions=$(sed -n '/^secretGenerator:/,$p' web/kustomization.yaml)
-  block "$daily#remove-kubesup" yaml 1 | sed 's/service.yaml/&, autoscaler.yaml/' >web/kustomization.yaml
+  block "$project_removal" yaml 1 | sed 's/service.yaml/&, autoscaler.yaml/' >web/kustomization.yaml
   echo "$additions" >>web/kustomization.yaml
-  remove_kubesup_from_project "$daily#remove-kubesup" \
+  remove_kubesup_from_project "$project_removal" \
     '- {name: secrets, mountPath: \/etc\/secrets}' '- {name: secrets, secret: {secretName: web-secrets}}'
   assert_response 'Included: yes'
   expect 0 "kubectl exec deployment/web -- cat /etc/secrets/password" '^hunter2$'
@@ -127,26 +134,66 @@ test_daily() {
 
 # Adds a file to a live directory, and then removes the first file.
 test_directory() {
-  local before
+  local before section=$daily#add-a-file-to-a-project
   enter_project directory
   run_commands "$create#make-a-directory-live" 1
   apply_change
   assert_response Hello
   before=$(project_containers && project_pids)
 
-  echo 'server { listen 80 default_server; return 200 Admin; }' >web/files/conf.d/admin.conf
+  write_site "$section" web/files/conf.d/
   expect 1 "kubesup check --strict -k web" unlisted-file
-  echo "- $(quoted "$daily#add-a-file" 'conf\.d\.\.')" | insert_after web/kustomization.yaml '=files\/conf.d\/site.conf' '      '
+  quoted "$section" '- conf\.d\.\.' | insert_after web/kustomization.yaml '=files\/conf.d\/site.conf' '      '
   apply_change
-  assert_response Admin
+  every_pod serves_site Wiki || fail "a Pod lacks the second site"
+  assert_response Hello
 
   rm web/files/conf.d/site.conf
   sed -i '/=files\/conf.d\/site.conf/d' web/kustomization.yaml
   apply_change
-  [ "$(k exec deployment/web -- ls /etc/nginx/conf.d)" = admin.conf ] || fail "the directory has other files"
+  [ "$(k exec deployment/web -- ls /etc/nginx/conf.d)" = wiki.conf ] || fail "the directory has other files"
   [ "$(project_containers && project_pids)" = "$before" ] || fail "a Pod was replaced, or a program restarted"
   pass "directory: an added and a removed file reach the running Pods"
   expect 0 "kubectl delete -k web"
+}
+
+# Adds a site and a certificate to an adopted workload that had no Secret, and renews the certificate.
+test_adopted_daily() {
+  local before fields site=$daily#add-a-file-to-an-adopted-workload tls=$daily#add-a-certificate-to-an-adopted-workload
+  enter_repository adopted-daily nginx
+  rm deploy/conf.d/tls.conf
+  sed -i '/tls.conf/d' deploy/kustomization.yaml
+  sed -i '/name: tls/d; /secretName:/d' deploy/deployment.yaml
+  sed -i '/name: https/d' deploy/service.yaml
+  run_commands "$adoption#steps" 1
+  run_commands "$daily#apply-a-change" 2
+  await "the Service responds" 30 'serves "$(service_address)" Hello'
+  send_requests
+
+  store_certificate
+  fields=$(block "$tls" yaml 1)
+  grep mountPath: <<<"$fields" | insert_after deploy/deployment.yaml 'volumeMounts:' '      '
+  grep secretName: <<<"$fields" | insert_after deploy/deployment.yaml ' volumes:' '      '
+  quoted "$tls" kubesup.dev/watch: | insert_after deploy/kubesup/deployment_web.yaml '^      annotations:' '        '
+  quoted "$tls" '- {name: https' | insert_after deploy/service.yaml ' ports:' '    '
+  run_commands "$daily#apply-a-change" 2
+  await_old_pods
+  before=$(project_containers && project_pids)
+
+  block "$tls" nginx 1 >>deploy/conf.d/default.conf
+  write_site "$site" deploy/conf.d/
+  quoted "$site" '- conf.d/' | insert_after deploy/kustomization.yaml '- conf.d\/default.conf' '      '
+  run_commands "$daily#apply-a-change" 2
+  every_pod serves_site Wiki || fail "a Pod lacks the second site"
+  every_pod serves_tls Hello || fail "a Pod lacks the certificate"
+  serves_tls "$(service_address)" Hello || fail "the Service lacks the certificate"
+
+  store_certificate
+  await "every Pod has the renewed certificate" 180 'every_pod serves_tls Hello 2>/dev/null'
+  [ "$(project_containers && project_pids)" = "$before" ] || fail "a Pod was replaced, or a program restarted"
+  assert_only_successes
+  pass "$suite: an adopted workload gets a site and a certificate, and loads its renewal. $(count_requests)"
+  expect 0 "kubectl delete -k deploy"
 }
 
 # Mounts a password as the project's comments describe. The program exits with an error that quotes a wrong password.
@@ -202,7 +249,7 @@ deploy_as() { # KIND
   done
   [ "$(project_containers && project_pids)" = "$before" ] || fail "the edit replaced a Pod or restarted a program"
   pass "kinds: a $1 reloads an edit"
-  run_lines "$(commands_of "$daily#change-a-setting-that-a-reload-ignores" 1 | sed "s|deployment/|$1/|")"
+  expect 0 "kubectl rollout restart $1/web"
   expect 0 "kubectl delete -k web"
 }
 

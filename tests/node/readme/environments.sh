@@ -1,7 +1,7 @@
-# shellcheck shell=bash disable=SC2154 # readme.sh and project.sh define the variables.
-# Follows the guide for environments, with plain files and with templates. Sourced by readme.sh.
+# shellcheck shell=bash disable=SC2154 # readme.sh, project.sh and daily.sh define the variables.
+# Follows the steps for several environments, with plain files and with templates. Sourced by readme.sh.
 
-environments=docs/how-to/run-several-environments.md
+overlay_steps=run-several-environments
 
 # Changes to a copy of the project. The environments are deployed in parallel, so each needs its own file for the output.
 enter_environment() { # NAME GREETING
@@ -10,8 +10,8 @@ enter_environment() { # NAME GREETING
   cp -r web "for-$1"
   cd "for-$1" || exit
 }
-run_renamed() { run_lines "$(commands_of "$environments#$1" "$2" | sed "$rename")"; } # ANCHOR BLOCK
-renamed_yaml() { block "$environments#$1" yaml "$2" | sed "$rename"; } # ANCHOR BLOCK
+run_renamed() { run_lines "$(commands_of "$daily#$1" "$2" | sed "$rename")"; } # ANCHOR BLOCK
+renamed_yaml() { block "$daily#$1" yaml "$2" | sed "$rename"; } # ANCHOR BLOCK
 
 assert_endpoints() {
   [ "$(k get endpointslices --selector="kubernetes.io/service-name=$instance" -o 'jsonpath={..addresses[*]}' | xargs -n 1 | sort)" = \
@@ -37,8 +37,8 @@ delete_environments() { expect 0 "kubectl delete -k for-prod/prod && kubectl del
 deploy_file_environment() { # NAME GREETING
   local included=yes password=hunter2
   enter_environment "$@"
-  run_renamed steps 1
-  renamed_yaml steps 1 >"$1/kustomization.yaml"
+  run_renamed $overlay_steps 1
+  renamed_yaml $overlay_steps 1 >"$1/kustomization.yaml"
   if [ "$1" = prod ]; then
     password=swordfish
     echo $password >prod/password
@@ -49,10 +49,10 @@ deploy_file_environment() { # NAME GREETING
   else
     included=staging
     echo "add_header Included $included;" >staging/headers.conf
-    sed -i "s|files: \[default.conf|&, $(quoted "$environments#steps" 'snippets\.\.')|" staging/kustomization.yaml
+    sed -i "s|files: \[default.conf|&, $(quoted "$daily#$overlay_steps" 'snippets\.\.')|" staging/kustomization.yaml
     cp ../tls.crt .
   fi
-  run_renamed steps 2
+  run_renamed $overlay_steps 2
   assert_response "$2"
   assert_response "Included: $included"
   every_pod serves_tls "$2" || fail "a Pod of $instance lacks its certificate"
@@ -62,7 +62,6 @@ deploy_file_environment() { # NAME GREETING
 test_file_environments() {
   local before
   enter_project file-environments
-  assert_block_count $environments 4
   create_file_project
   add_password
   add_certificate
@@ -105,14 +104,14 @@ deploy_template_environment() { # NAME GREETING
   local section=override-values-instead-of-files
   enter_environment "$@"
   run_renamed $section 1
-  renamed_yaml steps 1 | sed '/^configMapGenerator:/,$d' >"$1/kustomization.yaml"
+  renamed_yaml $overlay_steps 1 | sed '/^configMapGenerator:/,$d' >"$1/kustomization.yaml"
   renamed_yaml $section 1 >>"$1/kustomization.yaml"
   echo "password = '$1-password'" >"$1/secrets.toml"
   renamed_yaml $section 2 >>"$1/kustomization.yaml"
   expect 0 "kubesup check -k $1" '/web-tls is not in the manifests'
   # This project's list has only the Secret.
   renamed_yaml give-an-environment-its-own-certificate 1 | sed 's|files: .*, |files: |' >>"$1/kustomization.yaml"
-  run_renamed steps 2
+  run_renamed $overlay_steps 2
   assert_response "$2"
   assert_response 'Included: yes'
   assert_response "Secret: $1-password"
