@@ -100,36 +100,36 @@ cluster-domain: cluster.local
 # templates: web-templates
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? marks an object as
-# optional, and NAME=DIR puts the files in a subdirectory. volume/NAME is the ConfigMap of the Pod's volume NAME, which
-# needs no mount. With NAME=* or NAME=DIR/*, two dots in a key stand for a slash, so the key conf.d..a.conf is the file
-# conf.d/a.conf. Not available as a flag or environment variable. Changes to the annotation apply while kubesup runs.
+# optional, and NAME=DIR puts the files in a subdirectory. volume/NAME is the ConfigMap of the Pod's volume NAME. With
+# NAME=* or NAME=DIR/*, two dots in a key stand for a slash. Not available as a flag or environment variable. Changes to
+# the annotation apply while kubesup runs.
 # files: secret/web-tls
 
 # ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. PREFIX_=NAME adds a prefix, and
-# VARIABLE=NAME/KEY selects a single key. Not available as a flag or environment variable. Changes to the annotation
-# apply while kubesup runs.
+# VARIABLE=NAME/KEY selects a single key. kubesup skips a value that is not text, and a key that is not printable ASCII
+# or contains an equals sign. Not available as a flag or environment variable. Changes to the annotation apply while
+# kubesup runs.
 # env: web-env
 
-# Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600. The default mode is 0644 in a Pod,
-# unless the package is an installed Habitat package. Paths are relative to config/ or files/, and * matches any
-# characters except a slash. The last matching pattern takes precedence.
+# Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600. A mode is from 0400 to 0777. Paths
+# are relative to config/ or files/, and * matches any characters except a slash. The last matching pattern takes
+# precedence.
 # file-modes: app.conf=0640,tls/*=0600
 
-# Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf. kubesup creates
-# the links before it starts the program. FILE is relative to config/, or is files/NAME for a service file. PATH must be
-# absolute. kubesup creates missing directories. If FILE ends in a slash, as in files/conf.d/=/etc/app/conf.d, PATH is a
-# directory in which kubesup keeps a link for each file.
+# Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf. FILE is relative
+# to config/, or is files/NAME for a service file. PATH must be absolute, and kubesup creates its missing directories.
+# If FILE ends in a slash, PATH is a directory with a link for each file.
 # link: app.conf=/etc/app/app.conf
 
 # Replace an existing file at the path of a link.
 link-replace: false
 
 # Command that validates changed files before the program loads them, instead of the check hook. kubesup writes the
-# files, runs the command without a shell, and restores the previous files unless the exit status is 0. If no previous
-# files exist, the program starts regardless of the result.
+# files, runs the command without a shell, and restores the previous files unless the exit status is 0. A new Pod has no
+# previous files, so its program starts regardless of the result.
 # check: nginx -t
 
-# Timeout for the check hook, or for the command in the check setting. kubesup kills any hook that exceeds its timeout.
+# Timeout for the check hook, or for the command in the check setting. A check that times out rejects the change.
 check-timeout: 60s
 
 # Time that the program must stay healthy after a change before the change becomes stable. During this time, the health
@@ -148,10 +148,9 @@ start-timeout: 60s
 # health-check-timeout: 60s
 
 # Method for reloading the program, instead of the reconfigure hook: signal:HUP, http[s]://:PORT/PATH (POST),
-# exec:COMMAND, restart or none. A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a
-# restart. restart restarts the program for any change in config/ or files/. none is for a program that watches its own
-# files. Without this setting, kubesup restarts the program for each change that no hook reloads, except for the service
-# files of a Habitat package.
+# exec:COMMAND, restart or none. A request succeeds with a 2xx response. A command succeeds with exit status 0, and
+# requests a restart with status 3. With "restart", kubesup restarts the program for any change in config/ or files/.
+# Use "none" for a program that watches its own files. Without this setting or a hook, a change restarts the program.
 # reconfigure: signal:HUP
 
 # Evidence that the program completed a reload: "workers" (it has a new worker process), line:REGEX (it prints a
@@ -203,10 +202,10 @@ service-restart-cooldown-period: 300s
 # Kubernetes reports CrashLoopBackOff and your alerts fire.
 restart-budget: 5/5m
 
-# Action when the main process exits: "restart", "restart-until-healthy" or "exit". With "exit", kubesup exits with the
-# status of the main process. The default is "exit" if the container's restart policy is not Always, as in a Job or an
-# init container. With "restart-until-healthy", kubesup exits if the process has been healthy, so that Kubernetes counts
-# each crash. It still retries a failed start, and rolls back an edit without exiting.
+# Action when the main process exits: "restart", "restart-until-healthy" or "exit". With "restart", kubesup restarts the
+# program, even after exit status 0. With "exit", kubesup exits with the status of the program. That is the default in a
+# Job or an ordinary init container. With "restart-until-healthy", kubesup exits only if the program has been healthy,
+# so that Kubernetes counts each crash.
 on-exit: restart
 
 # Time to wait for the main process to stop before sending SIGKILL [default: the package's shutdown timeout, or the rest
@@ -254,19 +253,23 @@ log-format: plain
 # user: nobody
 
 # Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT, udp://:PORT or exec:COMMAND.
-# The host is localhost by default, an IP address or pod-ip. An HTTP status from 200 to 399 indicates success. For
-# exec:, only exit status 0 does. Like the kubelet, kubesup follows redirects on the same host.
+# The host defaults to localhost. It can be an IP address, or pod-ip for the Pod's own address, but not a DNS name. A
+# request succeeds with a status from 200 to 399, and a command with exit status 0. Like the kubelet, kubesup follows
+# redirects on the same host, and does not verify certificates. A UDP check sends an empty datagram, and fails only if
+# the port is closed.
 # health-check: tcp://:5432
 
 # Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action. With the
-# health-check setting, failures report WARNING until they reach the threshold, and then CRITICAL. So do timeouts of the
-# hook in a leader topology. Its other results apply immediately.
+# health-check setting, the Pod also becomes unready at this number. A single failure never ends leadership, even with a
+# threshold of 1.
 health-check-threshold: 3
 
 # Delay between the start of the program and the first health check.
 health-check-start-delay: 0s
 
-# Action when a previously healthy program fails its checks for 30s: "ignore" or "restart".
+# Action when a previously healthy program fails its checks for 30s: "ignore" or "restart". The failures must also reach
+# health-check-threshold. They do not count while the group waits for a leader. The restart counts toward
+# restart-budget.
 on-health-failure: ignore
 
 # Time to keep the program running after the Pod is removed from the Service's endpoints, before a shutdown or a planned
@@ -278,8 +281,8 @@ drain-delay: 3s
 # drain-timeout: 10s
 
 # Time without an observed renewal after which the Lease expires. A higher value tolerates a longer API server outage,
-# but delays a failover. Must be at least 3 seconds more than demotion-timeout. Use the same value for all members of a
-# group.
+# but delays a failover. The value must be at least 3 seconds more than demotion-timeout, and at most 5m. Use the same
+# value for all members of a group.
 lease-duration: 15s
 
 # Time allowed for reconfiguring the leader as a follower before kubesup kills the program. A planned stop of a healthy
@@ -301,8 +304,8 @@ debounce: 50ms
 # How the members of a group apply a ConfigMap edit: "parallel" (all together) or "canary" (one canary first, with
 # automatic rollback) [default: canary if the Pod can use its rollout state, otherwise parallel]. "canary" requires a
 # Service, and permission to list, watch and patch the rollout state, which is the ConfigMap
-# kubesup.SERVICE.GROUP.rollout (see kubesup rbac). kubesup chooses the default when the container starts. The canary
-# behaves as "parallel" without a cluster, and in Jobs and init containers.
+# kubesup.SERVICE.GROUP.rollout (see kubesup rbac). kubesup chooses the default when the container starts. There is no
+# canary without a cluster, or in a Job or an ordinary init container.
 # rollout: canary
 
 # Maximum number or percentage of members that can apply an edit, load a Secret or restart together in a rollout. A
@@ -313,7 +316,6 @@ rollout-max-unavailable: 25%
 # begins when the previous program has exited.
 rollout-timeout: 5m
 
-# Treat undefined values in templates as errors. Without this setting, kubesup rejects only an edit that introduces an
-# undefined cfg value. Any other undefined value renders as an empty string, as does every one in a Habitat package or
-# plan.
+# Treat undefined values in templates as errors. Without this setting, kubesup rejects an edit that introduces an
+# undefined cfg value, and renders any other undefined value as an empty string.
 strict: false

@@ -116,25 +116,25 @@ macro_rules! table {
             Files ["files" "NAMES" Live Unset("secret/web-tls")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys are written unchanged to files/. A trailing ? \
                  marks an object as optional, and NAME=DIR puts the files in a subdirectory"
-                + "volume/NAME is the ConfigMap of the Pod's volume NAME, which needs no mount. With NAME=* or \
-                 NAME=DIR/*, two dots in a key stand for a slash, so the key conf.d..a.conf is the file conf.d/a.conf."
+                + "volume/NAME is the ConfigMap of the Pod's volume NAME. With NAME=* or NAME=DIR/*, two dots in a key \
+                 stand for a slash."
                 { files: Vec<FilesRef> = files() };
             Env ["env" "NAMES" Live Unset("web-env")]
                 "ConfigMaps (NAME) or Secrets (secret/NAME) whose keys become environment variables. \
                  PREFIX_=NAME adds a prefix, and VARIABLE=NAME/KEY selects a single key"
+                + "kubesup skips a value that is not text, and a key that is not printable ASCII or contains an equals \
+                 sign."
                 { env: Vec<EnvRef> = env() };
             FileModes ["file-modes" "PATH=MODE,…" Pod Unset("app.conf=0640,tls/*=0600")]
                 "Permissions for rendered files and service files, such as app.conf=0640,tls/*=0600"
-                + "The default mode is 0644 in a Pod, unless the package is an installed Habitat package. \
-                 Paths are relative to config/ or files/, \
-                 and * matches any characters except a slash. The last matching pattern takes precedence."
+                + "A mode is from 0400 to 0777. Paths are relative to config/ or files/, and * matches any characters \
+                 except a slash. The last matching pattern takes precedence."
                 { file_modes: FileModes = parsed(FileModes::parse).unwrap_or_default() };
             Link ["link" "FILE=PATH,…" Pod Unset("app.conf=/etc/app/app.conf")]
                 "Symbolic links to create at PATH that point to a rendered FILE, such as app.conf=/etc/app/app.conf"
-                + "kubesup creates the links before it starts the program. FILE is relative to config/, or is \
-                 files/NAME for a service file. PATH must be absolute. kubesup creates missing directories. If FILE \
-                 ends in a slash, as in files/conf.d/=/etc/app/conf.d, PATH is a directory in which kubesup keeps a \
-                 link for each file."
+                + "FILE is relative to config/, or is files/NAME for a service file. PATH must be absolute, and \
+                 kubesup creates its missing directories. If FILE ends in a slash, PATH is a directory with a link \
+                 for each file."
                 { links: Vec<Link> = links() };
             LinkReplace ["link-replace" "BOOL" Pod Is("false")]
                 "Replace an existing file at the path of a link"
@@ -142,11 +142,12 @@ macro_rules! table {
             Check ["check" "COMMAND" Pod Unset("nginx -t")]
                 "Command that validates changed files before the program loads them, instead of the check hook"
                 + "kubesup writes the files, runs the command without a shell, and restores the previous files unless \
-                 the exit status is 0. If no previous files exist, the program starts regardless of the result."
+                 the exit status is 0. A new Pod has no previous files, so its program starts regardless of the \
+                 result."
                 { check: Option<Vec<String>> = parsed(command) };
             CheckTimeout ["check-timeout" "DURATION" Pod Is("60s")]
                 "Timeout for the check hook, or for the command in the check setting"
-                + "kubesup kills any hook that exceeds its timeout."
+                + "A check that times out rejects the change."
                 { check_timeout: Duration = positive() };
             StabilityWindow ["stability-window" "DURATION" Pod Is("30s")]
                 "Time that the program must stay healthy after a change before the change becomes stable"
@@ -167,10 +168,10 @@ macro_rules! table {
             Reconfigure ["reconfigure" "METHOD" Pod Unset("signal:HUP")]
                 "Method for reloading the program, instead of the reconfigure hook: signal:HUP, \
                  http[s]://:PORT/PATH (POST), exec:COMMAND, restart or none"
-                + "A 2xx response indicates success. For exec:, exit status 0 is success and 3 requests a restart. \
-                   restart restarts the program for any change in config/ or files/. none is for a program that \
-                   watches its own files. Without this setting, kubesup restarts the program for each change that no \
-                   hook reloads, except for the service files of a Habitat package."
+                + "A request succeeds with a 2xx response. A command succeeds with exit status 0, and requests a \
+                 restart with status 3. With \"restart\", kubesup restarts the program for any change in config/ or \
+                 files/. Use \"none\" for a program that watches its own files. Without this setting or a hook, a \
+                 change restarts the program."
                 { reconfigure: Option<Reconfigure> = parsed(Reconfigure::parse) };
             ReconfigureConfirm ["reconfigure-confirm" "EVIDENCE" Pod Unset("workers")]
                 "Evidence that the program completed a reload: \"workers\" (it has a new worker process), \
@@ -230,10 +231,10 @@ macro_rules! table {
                 { restart_budget: Option<RestartBudget> = budget() };
             OnExit ["on-exit" "ACTION" Pod Is("restart")]
                 "Action when the main process exits: \"restart\", \"restart-until-healthy\" or \"exit\""
-                + "With \"exit\", kubesup exits with the status of the main process. The default is \"exit\" \
-                 if the container's restart policy is not Always, as in a Job or an init container. With \
-                 \"restart-until-healthy\", kubesup exits if the process has been healthy, so that Kubernetes \
-                 counts each crash. It still retries a failed start, and rolls back an edit without exiting."
+                + "With \"restart\", kubesup restarts the program, even after exit status 0. With \"exit\", kubesup \
+                 exits with the status of the program. That is the default in a Job or an ordinary init container. \
+                 With \"restart-until-healthy\", kubesup exits only if the program has been healthy, so that \
+                 Kubernetes counts each crash."
                 { on_exit: OnExit =
                     one_of(&[("restart", OnExit::Restart), ("restart-until-healthy", OnExit::RestartUntilHealthy), ("exit", OnExit::Exit)]).unwrap_or(OnExit::Restart) };
             ShutdownTimeout ["shutdown-timeout" "DURATION" Pod Unset("8s")]
@@ -290,20 +291,23 @@ macro_rules! table {
             HealthCheck ["health-check" "CHECK" Pod Unset("tcp://:5432")]
                 "Health check to use instead of the health-check hook: http[s]://:PORT/PATH, tcp://:PORT, \
                  udp://:PORT or exec:COMMAND"
-                + "The host is localhost by default, an IP address or pod-ip. An HTTP status from 200 to 399 \
-                 indicates success. For exec:, only exit status 0 does. Like the kubelet, kubesup follows redirects \
-                 on the same host."
+                + "The host defaults to localhost. It can be an IP address, or pod-ip for the Pod's own address, but \
+                 not a DNS name. A request succeeds with a status from 200 to 399, and a command with exit status 0. \
+                 Like the kubelet, kubesup follows redirects on the same host, and does not verify certificates. A \
+                 UDP check sends an empty datagram, and fails only if the port is closed."
                 { health_check: Option<HealthCheck> = parsed(HealthCheck::parse) };
             HealthCheckThreshold ["health-check-threshold" "N" Pod Is("3")]
                 "Number of consecutive failed health checks that ends leadership and triggers the on-health-failure action"
-                + "With the health-check setting, failures report WARNING until they reach the threshold, and then \
-                 CRITICAL. So do timeouts of the hook in a leader topology. Its other results apply immediately."
+                + "With the health-check setting, the Pod also becomes unready at this number. A single failure never \
+                 ends leadership, even with a threshold of 1."
                 { health_check_threshold: u32 = parsed(count).unwrap_or(1) };
             HealthCheckStartDelay ["health-check-start-delay" "DURATION" Pod Is("0s")]
                 "Delay between the start of the program and the first health check"
                 { health_check_start_delay: Duration = duration_or_zero() };
             OnHealthFailure ["on-health-failure" "ACTION" Pod Is("ignore")]
                 "Action when a previously healthy program fails its checks for 30s: \"ignore\" or \"restart\""
+                + "The failures must also reach health-check-threshold. They do not count while the group waits for a \
+                 leader. The restart counts toward restart-budget."
                 { on_health_failure: OnHealthFailure =
                     one_of(&[("ignore", OnHealthFailure::Ignore), ("restart", OnHealthFailure::Restart)]).unwrap_or_default() };
             DrainDelay ["drain-delay" "DURATION" Pod Is("3s")]
@@ -317,8 +321,9 @@ macro_rules! table {
                 { drain_timeout: Option<Duration> = duration() };
             LeaseDuration ["lease-duration" "DURATION" Pod Is("15s")]
                 "Time without an observed renewal after which the Lease expires"
-                + "A higher value tolerates a longer API server outage, but delays a failover. Must be at least \
-                 3 seconds more than demotion-timeout. Use the same value for all members of a group."
+                + "A higher value tolerates a longer API server outage, but delays a failover. The value must be at \
+                 least 3 seconds more than demotion-timeout, and at most 5m. Use the same value for all members of a \
+                 group."
                 { lease: LeaseTimes = lease() };
             DemotionTimeout ["demotion-timeout" "DURATION" Pod Is("3s")]
                 "Time allowed for reconfiguring the leader as a follower before kubesup kills the program"
@@ -342,9 +347,9 @@ macro_rules! table {
                  (one canary first, with automatic rollback) [default: canary if the Pod can use its rollout state, \
                  otherwise parallel]"
                 + "\"canary\" requires a Service, and permission to list, watch and patch the rollout state, which is \
-                 the ConfigMap kubesup.SERVICE.GROUP.rollout (see kubesup rbac). kubesup chooses the default when the \
-                 container starts. The canary behaves as \"parallel\" without a cluster, and in Jobs and init \
-                 containers."
+                 the ConfigMap kubesup.SERVICE.GROUP.rollout (see kubesup rbac). kubesup chooses the default when \
+                 the container starts. There is no canary without a cluster, or in a Job or an ordinary init \
+                 container."
                 { rollout: RolloutMode =
                     one_of(&[("parallel", RolloutMode::Parallel), ("canary", RolloutMode::Canary)]).unwrap_or_default() };
             RolloutMaxUnavailable ["rollout-max-unavailable" "N" Pod Is("25%")]
@@ -358,8 +363,8 @@ macro_rules! table {
                 { rollout_timeout: Duration = positive() };
             Strict ["strict" "BOOL" Pod Is("false")]
                 "Treat undefined values in templates as errors"
-                + "Without this setting, kubesup rejects only an edit that introduces an undefined cfg value. Any other \
-                 undefined value renders as an empty string, as does every one in a Habitat package or plan."
+                + "Without this setting, kubesup rejects an edit that introduces an undefined cfg value, and renders \
+                 any other undefined value as an empty string."
                 { strict: bool = boolean() };
         }
     };

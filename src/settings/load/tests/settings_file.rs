@@ -1,5 +1,5 @@
-//! Generates `config/kubesup.yaml` and `docs/reference/settings.md` from the settings table, and checks that both files
-//! are up to date.
+//! Generates `config/kubesup.yaml` and the list in `docs/reference/settings.md` from the settings table, and checks
+//! that both files are up to date.
 #![expect(
     clippy::disallowed_methods,
     reason = "these tests read and write generated files"
@@ -20,22 +20,11 @@ const HEADER: &str = "\
 # Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test settings_file`.
 ";
 
-const PAGE_HEADER: &str = "\
-# Settings
-
-You can provide a setting such as `health-check` as the Pod annotation `kubesup.dev/health-check`, the environment
-variable `KUBESUP_HEALTH_CHECK` or the flag `--health-check`, in order of increasing precedence. Each overrides the
-`--config` file, for which [config/kubesup.yaml](../../config/kubesup.yaml) is a complete example. kubesup reads the
-settings at startup. There are two exceptions:
-
-- A setting marked *No annotation* cannot be an annotation.
-- A setting marked *Live* has no flag or variable, and you can change its annotation while kubesup runs.
-
-A duration requires a unit: `500ms`, `30s`, `5m` or `1h`. A size is a number of bytes with an optional `Ki`, `Mi` or
-`Gi` suffix. Annotation values are strings, so quote numbers and booleans in a manifest.
-
-<!-- Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test settings_file`. -->
-";
+/// The markers around the generated part of the page.
+const MARKERS: (&str, &str) = (
+    "<!-- Generated from the settings table by `KUBESUP_WRITE_DOCS=1 cargo test settings_file`. -->\n",
+    "<!-- end of settings -->\n",
+);
 
 /// Wraps `text` at 120 columns, and starts each line with `prefix`.
 fn wrap(prefix: &str, text: &str) -> String {
@@ -93,12 +82,22 @@ fn page_entry(key: Key) -> String {
 
 #[test]
 fn settings_page_matches_table() {
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/reference/settings.md"
+    );
+    let page = std::fs::read_to_string(path).expect("the page");
+    let (head, rest) = page.split_once(MARKERS.0).expect("start marker");
+    let (_, tail) = rest.split_once(MARKERS.1).expect("end marker");
     let common: String = Key::COMMON.iter().copied().map(page_entry).collect();
     let others = Key::ALL.iter().filter(|key| !Key::COMMON.contains(key));
     let others: String = others.copied().map(page_entry).collect();
     assert_generated(
         "docs/reference/settings.md",
-        &format!("{PAGE_HEADER}\n## Common settings\n{common}\n## Other settings\n{others}"),
+        &format!(
+            "{head}{}\n## Common settings\n{common}\n## Other settings\n{others}\n{}{tail}",
+            MARKERS.0, MARKERS.1
+        ),
     );
 }
 
