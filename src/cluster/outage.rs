@@ -7,6 +7,8 @@
 //!
 //! Refused connections lengthen the delay too, because rejections begin too late to protect the server. A starting
 //! server accepts connections more than a second before it responds, and then serves requests before it is ready.
+//!
+//! The delay grows to 30 seconds. Only the watch of the group's Lease keeps its own timing.
 
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,9 @@
 //!
 //! The page is static and needs no authentication. Its script fetches all data from the API, with the token if
 //! required.
+//!
+//! The script is a set of JavaScript modules without a build step. Each section of the page is a function from the
+//! API's responses to elements.
 
 use std::sync::LazyLock;
 

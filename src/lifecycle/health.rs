@@ -1,4 +1,7 @@
 //! Schedules health checks and interprets their results.
+//!
+//! No other module interprets a result. Readiness, the election and the verifier share this definition of a failure,
+//! and differ only in how long they tolerate one. The faster checks of a stability window count only for the verifier.
 
 mod reload_checks;
 

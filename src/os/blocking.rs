@@ -1,6 +1,9 @@
 //! Runs blocking disk operations on short-lived threads, so that a stalled disk cannot block supervision.
 //!
 //! `tokio::task::spawn_blocking` is unsuitable: it panics if the Pod's process limit prevents a new thread.
+//!
+//! After startup, the supervising thread does not access volumes. The exception is the service account's token and CA,
+//! which kube rereads from their tmpfs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc;

@@ -8,6 +8,8 @@
 //!
 //! The history has no gaps: each revision has replaced the next one in the array, in the running programs. The duration
 //! of every function here depends on the size of the data.
+//!
+//! A member reads the history only for a replay, or to add a revision.
 
 #[cfg(test)]
 mod tests;

@@ -12,6 +12,10 @@
 //! workload, advances the group's stage, and opens one [`Wave`] at a time. A wave is a range of Pod IDs whose members may
 //! take a slot. The rules of a member stay the same as in a small group.
 //!
+//! The ConfigMaps with the reports are the *shards*. The planner resigns when the group is idle. If a report is
+//! missing, the planner or `kubesup rollout status --wait` begins an *audit*, in which all members verify their
+//! reports.
+//!
 //! # Why the budget holds
 //!
 //! Watches can be stale, requests can take effect late, and two members can both believe that they are the planner.

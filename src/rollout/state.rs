@@ -132,6 +132,10 @@ pub struct StableTemplate {
 }
 
 /// What the group knows about its target.
+///
+/// The diagram in `advance.rs` shows the usual transitions. A group whose target is stable rests in `Proven`, and
+/// `Promoted` ends as `Proven` does. A new target returns the group to `Canary`, unless that target is stable. So does
+/// a new Pod template, except in `Promoted`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {

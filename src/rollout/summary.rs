@@ -1,4 +1,9 @@
 //! Describes a rollout for status output, and decides the result of `kubesup rollout status --wait`.
+//!
+//! `Summary::verdict` decides from the rows and the live objects, for a group of any size. The phase annotation is the
+//! verdict for the rows alone, and `Group::phase` describes only the ConfigMaps. The warnings in the state, and a row's
+//! `is_unchanged`, affect only the output. A row's `check` affects the verdict, but no member's revision. The summary
+//! ignores a row whose `restarts` is lower than its Pod's, because a previous container may have written that row.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -13,6 +13,38 @@
 //!
 //! Most inputs only record an event. Each [`Input::Tick`] then derives the next job from the state and the [`Facts`],
 //! so no caller needs to know which work an event makes due.
+//!
+//! # The states of a revision
+//!
+//! A `Revision` is the content of the Pod's ConfigMaps and Secrets, together with the local package. Only the
+//! ConfigMaps are rolled back, so the `rollout` crate sees only that part, a `ConfigMapRevision`. Use these terms, and
+//! no synonyms. The status shows the bold ones. "In a group" means with the canary.
+//!
+//! | Term | Meaning | Recorded in |
+//! |---|---|---|
+//! | **latest** | This Pod observed it most recently. | `Intake`, then `Revisions` |
+//! | **target** | The group is rolling it out, or did so last. | `Group` |
+//! | granted | The member lets the service validate and write it. | `Revisions` |
+//! | attempted | The member attributes the program's results to it. | `Attempt` |
+//! | **rejected** | An error keeps it from the disk. | `Revisions`, `DiskUpdater` |
+//! | accepted | It belongs on disk: it was valid, is the own copy after a rollback, or was cached. | `Revisions` |
+//! | written | Its files are on disk. | `DiskUpdater` |
+//! | delivered | `Lifecycle` has received those files. | `Configuration` |
+//! | loaded | The start or reload has succeeded. A loaded revision is applied or signaled. | `Configuration` |
+//! | **applied** | The program started with it, or *confirmed* the reload. | `Configuration` |
+//! | **signaled** | It was loaded unconfirmed, by a signal or `reconfigure: none`. | `lifecycle::Status`, `Loads` |
+//! | verified | This program stayed healthy with it for the stability window. | `Verifier` |
+//! | **stable** | It has become the fallback for later edits. | `Group`, `Copies` |
+//! | started | It is the last stable revision with which a program has started and passed a window. | `Starts` |
+//! | **failed** | The member holds an error against it, and returns to a *fallback*. | `Group`, `Member` |
+//!
+//! In a group, rejected ConfigMaps usually fail the target, and a Habitat package's file that nothing reloads also
+//! counts as signaled. A revision usually becomes stable after a stability window on every available member. A Pod
+//! reports it as stable once its own program has verified it.
+//!
+//! The member *returns* to a fallback, and the service then *rolls back* the files. `Configuration::roll_back` accepts
+//! the member's own copy without a check. Any other fallback is rendered and checked like an edit. A program *refuses*
+//! an edit if its reload fails.
 
 mod admission;
 mod binds;

@@ -2,6 +2,8 @@
 //! demoted.
 //!
 //! This module alone decides when a demotion is complete.
+//!
+//! The deadline at which leadership ends also ends a planned stop, which otherwise has its normal timeout.
 
 mod elector;
 mod promotion;

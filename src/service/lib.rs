@@ -13,6 +13,15 @@
 //!             Rollout  Leadership RestartGate
 //! ```
 //!
+//! | Component | Purpose |
+//! |---|---|
+//! | `Observer` | Passes watch updates to the [`Store`], and starts from the cache if the API server is unreachable. |
+//! | `Configuration` | Takes a change from the debounce period to the disk, and reports how the program responds. |
+//! | `Rollout` | Reports facts to the member, and passes its `Grant` to `Configuration`. |
+//! | `RestartGate` | Delays a planned restart until the member has a slot or, without the canary, until its wave. |
+//! | `Lifecycle` | Starts, reloads and stops the program. |
+//! | `Leadership` | Connects the `election` crate to the promotion and demotion of the program. |
+//!
 //! Each [`Service::step`] checks leadership first, because the Lease may have expired while kubesup was suspended. The
 //! step then handles its input, and runs *rounds* until no component reacts any more. In a round, each component
 //! derives its work from the time and from the state of the others. Timers therefore need no dedicated input, and no

@@ -3,6 +3,10 @@
 //! Such text can contain secrets that kubesup cannot identify, such as `envFrom` values. The code that captures or first
 //! quotes the text therefore encloses it in marks. Any message can then include the text, because [`Audience::view`]
 //! finds the marks where the message leaves kubesup. If truncation removes a mark, more text is hidden, never less.
+//!
+//! `supervisor` marks each line of output when it captures the line, and `Secrets::sanitize` in `service` redacts,
+//! escapes and truncates it. A message that quotes an argument or a value calls [`mark`]. The marked text is hidden in
+//! Events, in the termination message and in responses to other Pods, and [`omit`] keeps it out of the rollout state.
 
 use std::borrow::Cow;
 

@@ -3,6 +3,9 @@
 //! The [`Store`] receives [`WatchUpdate`]s from the API server or from local manifests. It produces an
 //! [`ObservedState`] and the set of required watches. The result does not depend on the order of updates: the same
 //! objects produce a byte-identical `ClusterState`.
+//!
+//! The exception is an object that exceeds a limit, because the store then keeps its previous content. The state
+//! contains no clock values.
 
 mod binds;
 pub mod cache;

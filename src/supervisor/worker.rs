@@ -1,7 +1,8 @@
 //! Renders revisions on a dedicated thread, so that slow rendering does not delay probes, Lease renewals, signals or
 //! shutdown.
 //!
-//! Only a single render runs at a time.
+//! Only a single render runs at a time, and the service cancels it after a timeout. A render checks for cancellation
+//! between the pieces of a parse, and in each loop iteration, partial and helper.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 # Follows the guide for node agents with Unbound on three nodes, under continuous queries. The control is the same server
 # in a plain DaemonSet. Called by tests/node/run.sh. The arguments select steps, and the default is all steps.
 #
+# The steps make edits and releases, add a second agent, power a node off, and let a node join after a failed edit.
+#
 # Node requirements: kubesup unbound-with-drill registry three-nodes
 # shellcheck disable=SC2329 # The loop at the end calls the steps by name.
 set -euo pipefail

@@ -4,6 +4,9 @@
 #
 #   tests/node/run.sh BINARIES tests/node/good-edits.sh [EDITS]
 #
+# By default, Squid, Unbound and PHP-FPM get 30 edits each, with the default rollout settings. That takes about 15
+# minutes.
+#
 # Node requirements: kubesup squid php-fpm unbound-with-drill registry
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"

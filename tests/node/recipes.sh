@@ -2,6 +2,10 @@
 # Creates projects from recipes, and edits settings that the programs read only at startup. Called by tests/node/run.sh.
 # The arguments select tests, and the default is all tests.
 #
+# Unbound and Squid get a wrong and a right value for a startup setting, under load. Mosquitto gets both too, and its
+# outage must be no longer than that of a plain StatefulSet. nginx must close no download, PostgreSQL must keep its
+# rows, and every NATS subscriber must get a message.
+#
 # Node requirements: kubesup stock/nginx stock/unprivileged stock/unbound stock/squid stock/mosquitto stock/nats stock/postgres registry
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.
 set -euo pipefail

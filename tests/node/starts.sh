@@ -2,6 +2,8 @@
 # Gives Unbound an address that a reload ignores, and that a new process cannot bind. The control is the same server in a
 # plain Deployment. Called by tests/node/run.sh.
 #
+# A replaced Pod must be ready within 30 seconds, also with one replica, and after more edits and a typo.
+#
 # Node requirements: kubesup unbound-with-drill registry
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/readme/pages.sh"

@@ -2,6 +2,13 @@
 # Tests nginx projects on a node with cgroup v2, where an OOM kill ends the whole container, including kubesup. Called
 # by tests/node/run.sh, which starts the node in a qemu guest. The arguments select tests, and the default is all tests.
 #
+# The guest has Debian's kernel, and needs an amd64 machine but not KVM. The projects start, reload an edit, stop, and
+# exceed their memory limit in the program, in the check and in a release. An edit must stop at the canary, `--wait`
+# must name the cause, and a new Pod and a revert must work. If the old workers of earlier reloads have used the memory,
+# the message must name them.
+#
+# Run the script on an idle machine. In a slow guest, a health check or a probe can time out before the OOM kill.
+#
 # Node requirements: kubesup stock/nginx registry guest-kernel
 # shellcheck source-path=tests/node
 # shellcheck disable=SC2329 # The loop at the end calls the tests by name.

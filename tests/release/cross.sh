@@ -4,6 +4,8 @@
 #   tests/release/cross.sh make release
 #
 # The compiler is Debian's rustc-web, whose standard library for arm64 needs no access to rustup's server.
+#
+# Do not publish a cross-compiled binary, because Debian's C library for cross-compiling gets no security updates.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 [ "$(uname -m)" = x86_64 ] || { echo "cannot cross-compile on $(uname -m): use an amd64 machine" >&2; exit 1; }

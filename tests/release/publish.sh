@@ -2,6 +2,14 @@
 # Builds a release for both architectures as the workflow does, and tests release/publish.sh on a node. Requires root.
 #
 #   tests/release/publish.sh PROFILE
+#
+# The scripts of the release workflow run with its versions of cosign, gh and skopeo. They publish to a real registry on
+# the node's loopback interface, with TLS and a password. The tests pass invalid files, inject registry errors, kill
+# release/publish.sh at eight requests, and try to replace a published version. They then verify and install the release
+# with the commands of the installation page. The node pulls the image for the README's project and for the chart.
+#
+# There are three substitutes: a test key and certificate for Sigstore, a small model for GitHub's API, and a text file
+# for the macOS binaries. The script deletes target/artifacts.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 profile=$1

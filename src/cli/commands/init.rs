@@ -1,4 +1,7 @@
 //! Implements `kubesup init`: writes a project from the files in `init/starter` and the user's own files.
+//!
+//! A file from `--file` is an ordinary service file, so the supervisor has no code for projects. With templates, the
+//! Pods also mount a package from ConfigMaps.
 
 mod arguments;
 mod config_maps;

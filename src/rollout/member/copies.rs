@@ -1,4 +1,9 @@
 //! Keeps the revisions that a member can return to.
+//!
+//! The usual *fallback* is the member's *own copy*: its last stable revision, or the first that worked. A running
+//! program prefers its *reloaded copy*, if it first worked only after it had reloaded that revision. Without either,
+//! the fallback is the group's *stored copy* of the stable revision. A starting container also prefers that copy if its
+//! Pod has missed the stable revision.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! A member of a small group watches every peer. A member of a large group knows only which *kinds* of members are
 //! available, so it can neither name nor count them. A method that needs a count then returns `None`.
+//!
+//! A member of a large group therefore never joins another member's retry, or blames bad health on another member's
+//! restart.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Defines the states of a member.
+//! Defines the states of a member. `Member::begin` and `Member::settle` make all transitions.
 //!
 //! ```text
 //!  Waiting

@@ -1,4 +1,12 @@
 //! Decides which update the updater runs next.
+//!
+//! Endpoints belong to the cluster state, and to no revision. They need no grant, and are never rolled back. A new
+//! candidate carries the new endpoints. If there is none, or it is not written, a `Refresh` renders them with the
+//! accepted revision. After an error, *partial* updates try each bind separately, and a rejected bind keeps the data
+//! that is on disk.
+//!
+//! A new leader and the files of the `watch` setting take the same path, but this Pod's promotion or demotion is not
+//! debounced.
 
 use std::time::Duration;
 

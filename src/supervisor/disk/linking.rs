@@ -1,6 +1,7 @@
 //! Creates the symlinks to the service's files, and restores them before the program starts, reloads or is checked.
 //!
-//! A program that starts as root must not read a file that one of its workers has put in place of a link.
+//! A program that starts as root must not read a file that one of its workers has put in place of a link. If the links
+//! cannot be restored before a start, kubesup exits.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -2,6 +2,9 @@
 //!
 //! The `check` hook gets a copy. The command of the `check` setting gets the files in place, because files that are not
 //! templates include each other by absolute path.
+//!
+//! A check in place changes the files only while its command runs. It waits for a start or a reload, and delays the
+//! next.
 
 use std::sync::Arc;
 

@@ -1,4 +1,9 @@
-"""Acts as a compromised worker or program, and tests what it gains. SECURITY.md has the recovery steps."""
+"""Acts as a compromised worker or program, and tests what it gains. SECURITY.md has the recovery steps.
+
+In `mosquitto-redirect`, a worker replaces the directory of a link, and in `nginx-chart-token`, it tries to read the
+token. Both also run without kubesup. `haproxy-forged-value` and `haproxy-forged-file` forge the rollout state, and
+then run the recovery commands.
+"""
 
 import os
 import re
