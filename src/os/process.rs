@@ -33,7 +33,6 @@ pub use descendants::{
 };
 pub use format::{Format, Labels, StderrTo};
 pub use launch::launch;
-pub use log_file::LogAccess;
 pub use oom::{OomKills, OomMonitor};
 pub use output::{Forwarding, OutputMode};
 pub use reaper::{GroupRole, Processes, Reaped};

@@ -324,7 +324,18 @@ fn modes_match_habitat_without_secrets() {
         .start();
     kubesup.wait_ready();
     assert_eq!(mode(&kubesup.file("hooks/init")), 0o755);
-    assert_eq!(mode(&kubesup.file("logs/init.stdout.log")), 0o644);
+}
+
+#[test]
+fn hook_log_with_secret_variable_is_not_world_readable() {
+    let dir = demo_package();
+    dir.write("hooks/init", "#!/bin/sh\necho $PASSWORD\n");
+    let builder = Kubesup::builder().manifests(dir.path());
+    let builder = builder.flag("--name", "demo").env("PASSWORD", "hunter2");
+    let kubesup = builder.start();
+    kubesup.wait_ready();
+    assert_eq!(kubesup.read("logs/init.stdout.log"), "hunter2\n");
+    assert_eq!(mode(&kubesup.file("logs/init.stdout.log")), 0o640);
 }
 
 #[test]

@@ -13,14 +13,8 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-/// The read permissions of a hook's log files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LogAccess {
-    /// All users.
-    All,
-    /// Only the owner and the group, because the hook has access to Secret values.
-    Restricted,
-}
+/// The mode of every log file. Other users may not read it, because a hook can print any Secret of the container.
+const MODE: Mode = Mode::from_raw_mode(0o640);
 
 /// Maximum size of a hook log file, in bytes.
 ///
@@ -33,7 +27,6 @@ const MAX_LOG_BYTES: u64 = 1024 * 1024;
 pub(super) struct LogFile {
     directory: OwnedFd,
     name: OsString,
-    mode: Mode,
     file: File,
     /// False for a device, which needs no rotation.
     is_bounded: bool,
@@ -42,18 +35,14 @@ pub(super) struct LogFile {
 
 impl LogFile {
     /// Creates or truncates the file. Replaces a symlink, hard link, named pipe or socket at the path.
-    pub(super) fn open(path: &Path, access: LogAccess) -> io::Result<LogFile> {
+    pub(super) fn open(path: &Path) -> io::Result<LogFile> {
         let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
             return Err(Errno::INVAL.into());
-        };
-        let mode = match access {
-            LogAccess::All => Mode::from_raw_mode(0o644),
-            LogAccess::Restricted => Mode::from_raw_mode(0o640),
         };
         // The directory may be a symlink to a volume.
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let directory = rustix::fs::open(parent, flags, Mode::empty())?;
-        let file = create(&directory, name, mode)?;
+        let file = create(&directory, name)?;
         let is_bounded = file.metadata()?.is_file();
         if is_bounded {
             // The rotated file belongs to a previous run.
@@ -63,7 +52,6 @@ impl LogFile {
             is_bounded,
             directory,
             name: name.to_owned(),
-            mode,
             file,
             written: 0,
         })
@@ -82,7 +70,7 @@ impl LogFile {
                 &self.directory,
                 previous(&self.name),
             )?;
-            self.file = create(&self.directory, &self.name, self.mode)?;
+            self.file = create(&self.directory, &self.name)?;
             self.written = 0;
         }
         self.file.write_all(bytes)?;
@@ -99,7 +87,7 @@ fn previous(name: &OsStr) -> OsString {
 }
 
 /// Opens the file for writing and truncates it.
-fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
+fn create(directory: &OwnedFd, name: &OsStr) -> io::Result<File> {
     // `NONBLOCK`: opening a named pipe would wait for a reader. `APPEND`: a background process of the previous run may
     // still write here, and would continue at its old offset.
     let flags = OFlags::WRONLY
@@ -123,7 +111,7 @@ fn create(directory: &OwnedFd, name: &OsStr, mode: Mode) -> io::Result<File> {
     // Truncate first, so that the new mode never exposes the content of a file that another user moved here.
     rustix::fs::ftruncate(&file, 0)?;
     // Set the mode before writing. This fails if another user owns the file.
-    match fchmod(&file, mode) {
+    match fchmod(&file, MODE) {
         Ok(()) | Err(Errno::PERM) => {}
         Err(error) => return Err(error.into()),
     }
@@ -178,21 +166,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("init.stdout.log");
         fs::write(&path, "from the run before").unwrap();
-        LogFile::open(&path, LogAccess::All)
-            .unwrap()
-            .write(b"a")
-            .unwrap();
+        LogFile::open(&path).unwrap().write(b"a").unwrap();
         assert_eq!(
             (fs::read(&path).unwrap(), mode(&path)),
-            (b"a".to_vec(), 0o644)
-        );
-        LogFile::open(&path, LogAccess::Restricted)
-            .unwrap()
-            .write(b"b")
-            .unwrap();
-        assert_eq!(
-            (fs::read(&path).unwrap(), mode(&path)),
-            (b"b".to_vec(), 0o640)
+            (b"a".to_vec(), 0o640)
         );
     }
 
@@ -200,9 +177,9 @@ mod tests {
     fn late_output_of_previous_run_is_appended() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let mut previous = LogFile::open(&path, LogAccess::All).unwrap();
+        let mut previous = LogFile::open(&path).unwrap();
         previous.write(b"a longer text\n").unwrap();
-        let mut now = LogFile::open(&path, LogAccess::All).unwrap();
+        let mut now = LogFile::open(&path).unwrap();
         previous.write(b"late\n").unwrap();
         now.write(b"new\n").unwrap();
         previous.write(b"later\n").unwrap();
@@ -224,16 +201,13 @@ mod tests {
         let puts: [&dyn Fn(&Path); 4] = [&pipe, &socket, &link, &hard];
         for put in puts {
             put(&path);
-            LogFile::open(&path, LogAccess::All)
-                .unwrap()
-                .write(b"x")
-                .unwrap();
+            LogFile::open(&path).unwrap().write(b"x").unwrap();
             assert_eq!(fs::read(&path).unwrap(), b"x");
             assert_eq!(fs::read(&other).unwrap(), b"theirs");
             fs::remove_file(&path).unwrap();
         }
         fs::create_dir(&path).unwrap();
-        assert!(LogFile::open(&path, LogAccess::All).is_err());
+        assert!(LogFile::open(&path).is_err());
     }
 
     #[test]
@@ -245,7 +219,7 @@ mod tests {
         let (kind, all) = (FileType::CharacterDevice, Mode::from_raw_mode(0o666));
         rustix::fs::mknodat(rustix::fs::CWD, &path, kind, all, null).expect("root");
         let previous = mode(&path);
-        let mut log = LogFile::open(&path, LogAccess::Restricted).unwrap();
+        let mut log = LogFile::open(&path).unwrap();
         for _ in 0..3 {
             log.write(&vec![b'x'; usize::try_from(MAX_LOG_BYTES).unwrap()])
                 .unwrap();
@@ -260,7 +234,7 @@ mod tests {
     fn endless_output_rotates_between_two_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let mut log = LogFile::open(&path, LogAccess::Restricted).unwrap();
+        let mut log = LogFile::open(&path).unwrap();
         let chunk = vec![b'x'; 64 * 1024];
         for _ in 0..700 {
             log.write(&chunk).unwrap();
@@ -276,7 +250,7 @@ mod tests {
             );
             assert_eq!(mode(&path), 0o640);
         }
-        LogFile::open(&path, LogAccess::Restricted).unwrap();
+        LogFile::open(&path).unwrap();
         assert!(
             !dir.path().join("log.1").exists(),
             "the rotated file of the previous run is removed"

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::log_file::{LogAccess, LogFile};
+use super::log_file::LogFile;
 
 /// The maximum amount of output that is queued for one log file.
 ///
@@ -70,10 +70,10 @@ pub(super) struct LogWriter {
 
 impl LogWriter {
     /// Starts an empty log file for a new run. Logs a warning and returns `None` on failure.
-    pub(super) fn start(path: &Path, access: LogAccess) -> Option<LogWriter> {
+    pub(super) fn start(path: &Path) -> Option<LogWriter> {
         let file = path.to_owned();
         LogWriter::of(path, move |chunks, waiting| {
-            if let Err(error) = write(&file, access, chunks, waiting) {
+            if let Err(error) = write(&file, chunks, waiting) {
                 warn!(%error, path = %file.display(), "cannot write log file");
             }
         })
@@ -157,13 +157,8 @@ impl LogWriter {
     }
 }
 
-fn write(
-    path: &Path,
-    access: LogAccess,
-    chunks: &Receiver<Vec<u8>>,
-    waiting: &AtomicUsize,
-) -> io::Result<()> {
-    let mut file = LogFile::open(path, access)?;
+fn write(path: &Path, chunks: &Receiver<Vec<u8>>, waiting: &AtomicUsize) -> io::Result<()> {
+    let mut file = LogFile::open(path)?;
     for chunk in chunks {
         file.write(&chunk)?;
         waiting.fetch_sub(chunk.len(), Ordering::Relaxed);
@@ -228,7 +223,7 @@ mod tests {
     async fn log_is_complete_after_finish() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("init.stdout.log");
-        let mut writer = LogWriter::start(&path, LogAccess::All).expect("a thread");
+        let mut writer = LogWriter::start(&path).expect("a thread");
         writer.write(b"one\n");
         writer.write(b"two\n");
         writer.finish().await;
@@ -239,7 +234,7 @@ mod tests {
     }
 
     async fn run_silently(path: &Path) {
-        let writer = LogWriter::start(path, LogAccess::All).expect("a thread");
+        let writer = LogWriter::start(path).expect("a thread");
         drop(writer.chunks);
         writer.done.await.expect("the thread exits");
     }

@@ -10,7 +10,6 @@ use tokio::net::unix::pipe::Receiver;
 use tokio_util::sync::CancellationToken;
 
 use super::format::{Format, LineFormatter, StderrTo};
-use super::log_file::LogAccess;
 use super::log_writer::LogWriter;
 use super::tail::{Tail, Tails};
 use super::text_watch::{TextSearch, TextWatch};
@@ -24,12 +23,8 @@ pub enum OutputMode {
     Pipe,
     /// Also writes output to two log files, which are truncated first.
     Logged {
-        /// The file for stdout.
-        stdout: PathBuf,
-        /// The file for stderr.
-        stderr: PathBuf,
-        /// The read permissions of the files, or `None` if no files may be written.
-        access: Option<LogAccess>,
+        /// The files for stdout and stderr, or `None` if no files may be written.
+        files: Option<[PathBuf; 2]>,
         /// When output is also forwarded to kubesup's stdout and stderr.
         forwarding: Forwarding,
     },
@@ -59,18 +54,16 @@ pub(super) fn copiers(
     ended: &CancellationToken,
 ) -> [StreamCopier; 2] {
     let (files, backpressure) = match mode {
-        OutputMode::Logged {
-            stdout,
-            stderr,
-            access,
-            forwarding,
-        } => {
-            let open = |path: &PathBuf| LogWriter::start(path, (*access)?);
+        OutputMode::Logged { files, forwarding } => {
+            let writers = match files {
+                Some([stdout, stderr]) => [LogWriter::start(stdout), LogWriter::start(stderr)],
+                None => [None, None],
+            };
             let backpressure = match forwarding {
                 Forwarding::Immediate => Backpressure::Short,
                 Forwarding::Deferred => Backpressure::None,
             };
-            ([open(stdout), open(stderr)], backpressure)
+            (writers, backpressure)
         }
         _ => ([None, None], Backpressure::Long),
     };

@@ -62,9 +62,7 @@ pub fn command(program: &str, args: &[&str]) -> ProcessSpec {
         current_dir: None,
         stdin: Stdin::Null,
         output: OutputMode::Logged {
-            stdout: "/dev/null".into(),
-            stderr: "/dev/null".into(),
-            access: Some(LogAccess::All),
+            files: Some(["/dev/null".into(), "/dev/null".into()]),
             forwarding: Forwarding::Immediate,
         },
         format: Format::Plain,

@@ -173,9 +173,7 @@ fn reads_both_streams_with_megabyte_line() {
         std::fs::write(&stderr, "").expect("a file");
         std::fs::write(&stdout, "from the run before").expect("a file");
         noisy.output = OutputMode::Logged {
-            stdout: stdout.clone(),
-            stderr: stderr.clone(),
-            access: Some(LogAccess::All),
+            files: Some([stdout.clone(), stderr.clone()]),
             forwarding: Forwarding::Immediate,
         };
         // The output also goes to the test's stderr, which the harness discards.

@@ -11,7 +11,7 @@ use kubesup_settings::signal::KILL;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::command::{format, log_access, removed};
+use super::command::{format, log_files, removed};
 use super::{Jobs, KILLED, NOT_FOUND, SpawnContext, not_started};
 
 /// The environment variable that contains the path of the staged files.
@@ -73,7 +73,6 @@ impl Jobs {
         let context = context?;
         let hook = Hook::Check.name();
         let staged = write.paths.staged().svc;
-        let log = |stream: &str| context.svc.join(format!("logs/{hook}.{stream}.log"));
         let config = &write.config;
         let mut env = self.environment_of(&config.package.metadata, &config.environment);
         let (program, args) = if let Some([program, args @ ..]) = write.settings.check.as_deref() {
@@ -90,9 +89,7 @@ impl Jobs {
             current_dir: self.directory(),
             stdin: Stdin::Null,
             output: OutputMode::Logged {
-                stdout: log("stdout"),
-                stderr: log("stderr"),
-                access: log_access(context, &config.secret_paths, &config.environment),
+                files: log_files(context, Hook::Check),
                 forwarding: Forwarding::Deferred,
             },
             format: format(Hook::Check, &write.settings),

@@ -5,9 +5,8 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
 use kubesup_os::process::{
-    Format, Forwarding, GroupRole, Labels, LogAccess, OutputMode, ProcessSpec, StderrTo, Stdin,
+    Format, Forwarding, GroupRole, Labels, OutputMode, ProcessSpec, StderrTo, Stdin,
 };
-use kubesup_render::package::redaction::SecretPaths;
 use kubesup_render::package::{Environment, PackageMetadata, Run};
 use kubesup_service::Service;
 use kubesup_settings::Hook;
@@ -76,7 +75,6 @@ impl Jobs {
             }
             _ => (svc.join("hooks").join(job.name()), Vec::new()),
         };
-        let log = |stream: &str| svc.join(format!("logs/{}.{stream}.log", job.name()));
         let mut env = self.environment_of(&service.package.metadata, from_objects);
         env.extend(changed);
         env.extend(stop_reason);
@@ -98,9 +96,7 @@ impl Jobs {
                 }
                 (Hook::Run, false, _) => OutputMode::Pipe,
                 _ => OutputMode::Logged {
-                    stdout: log("stdout"),
-                    stderr: log("stderr"),
-                    access: log_access(context, &service.secret_paths, from_objects),
+                    files: log_files(context, job),
                     forwarding: if LogFilter::applies_to(job) {
                         Forwarding::Deferred
                     } else {
@@ -162,20 +158,13 @@ pub(super) fn removed(from_objects: &Environment) -> Vec<OsString> {
         .collect()
 }
 
-/// Returns the permissions of hook logs, which are restricted if the configuration or the environment contains Secret
-/// values. Returns `None` if no logs may be written.
-pub(super) fn log_access(
-    context: &SpawnContext,
-    secret_paths: &SecretPaths,
-    from_objects: &Environment,
-) -> Option<LogAccess> {
+/// Returns a hook's log files for stdout and stderr, or `None` if no logs may be written.
+pub(super) fn log_files(context: &SpawnContext, hook: Hook) -> Option<[PathBuf; 2]> {
     if context.output == CapturedOutput::Withheld {
-        None
-    } else if secret_paths.is_empty() && !from_objects.has_secrets() {
-        Some(LogAccess::All)
-    } else {
-        Some(LogAccess::Restricted)
+        return None;
     }
+    let (logs, name) = (context.svc.join("logs"), hook.name());
+    Some(["stdout", "stderr"].map(|stream| logs.join(format!("{name}.{stream}.log"))))
 }
 
 /// Returns the command that a setting defines in place of this hook.
