@@ -88,12 +88,7 @@ fn role(metadata: &str, rules: &[&Rule]) -> String {
     for rule in rules {
         let suffix = match (rule.need, policy_path(rule.permission)) {
             (Need::Optional, _) => " (optional)".to_owned(),
-            (Need::Required, Some(path)) => {
-                let (key, value) = ACCOUNT;
-                format!(
-                    "\n  # kubesup's {path} restricts this for a service account with {key}={value}."
-                )
-            }
+            (Need::Required, Some(path)) => format!("\n  # kubesup's {path} can restrict this."),
             (Need::Required, None) => String::new(),
         };
         // Writing to a String cannot fail.
