@@ -13,15 +13,15 @@ lychee=$(tests/tools/install.py lychee)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/src"
-cp -rL --parents ./*.md LICENSE config docs examples manifests tests/{.,benches,recipes,samples}/README.md \
+cp -rL --parents ./*.md LICENSE config docs examples manifests tests/{.,node,recipes,samples,simulation}/README.md \
   tests/node/compare/project/file tests/recipes/nginx.yaml "$work/src"
 cp release/book.toml "$work"
 cd "$work/src"
 
-# Each heading of docs/README.md starts a part, and the first link of each list item is a chapter.
+# Each table of pages in the README is a part, and each of its rows is a chapter.
 {
-  printf '[Introduction](README.md)\n[Contents](docs/README.md)\n'
-  sed -n -E 's|^## (.*)|\n# \1\n|p; s|^- \[([^]]*)\]\(([^):#]*\.md)\).*|- [\1](docs/\2)|p' docs/README.md | sed 's|(docs/\.\./|(|'
+  printf '[Introduction](README.md)\n'
+  sed -n -E '/^## Documentation/,$ { s/^\| ([A-Z][^|]*) \|.*/\n# \1\n/p; s/^\| (\[[^|]*\)) \|.*/- \1/p }' README.md
 } >../summary
 # mdBook omits pages that are not in the summary, so add the remaining pages.
 printf '\n# More\n\n' >>../summary

@@ -1,4 +1,4 @@
-//! `make bench`: measures kubesup against its performance budgets and prints the table for `tests/benches/README.md`.
+//! `make bench`: measures kubesup against its performance budgets and prints the table for `docs/measurements.md`.
 //!
 //! The benchmark uses the optimized binary, a real API server and real processes. Timings are medians, and ratios compare
 //! interleaved measurements. The exit status is 1 if a budget is missed.

@@ -1,5 +1,5 @@
 //! `make fleet`: runs many supervisors as local processes against one real API server and prints the tables for
-//! `tests/benches/README.md`. The baselines come from the same run. The exit status is 1 if a budget is missed.
+//! `docs/measurements.md`. The baselines come from the same run. The exit status is 1 if a budget is missed.
 #![expect(
     unreachable_pub,
     clippy::print_stdout,

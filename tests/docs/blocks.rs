@@ -31,9 +31,15 @@ const INLINE: &[&str] = &["curl ", "make ", "cargo ", "kind "];
 /// Returns the Markdown files to test.
 fn files() -> Vec<String> {
     let root = repository();
-    let pages = ["README.md", "CONTRIBUTING.md", "tests/README.md"];
+    let pages = [
+        "README.md",
+        "CONTRIBUTING.md",
+        "tests/README.md",
+        "tests/node/README.md",
+        "tests/simulation/README.md",
+    ];
     let mut files = Vec::from(pages.map(str::to_owned));
-    let mut dirs = Vec::from(["docs", "examples", "tests/benches"].map(str::to_owned));
+    let mut dirs = Vec::from(["docs", "examples"].map(str::to_owned));
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(root.join(&dir))
             .expect("a directory")

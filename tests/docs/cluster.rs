@@ -89,9 +89,9 @@ impl Fixture {
     fn for_page(file: &str) -> (Fixture, Option<Group>) {
         let server = cluster();
         match file {
-            "docs/explanation/leader.md" | "docs/how-to/troubleshoot.md" => {
+            "docs/how-to/elect-a-leader.md" | "docs/how-to/troubleshoot.md" => {
                 // Start a group with a leader. The commands on one of the pages require the namespace `shop`.
-                let namespace = if file.contains("explanation") {
+                let namespace = if file.contains("leader") {
                     Namespace::named(server, "shop".to_owned())
                 } else {
                     Namespace::new(server)
@@ -111,7 +111,7 @@ impl Fixture {
                 second.wait_ready();
                 (fixture, Some((vec![first, second], package)))
             }
-            "docs/how-to/validate-manifests.md" => {
+            "docs/reference/check.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
                 fixture
                     .shell("kubectl apply -f manifests/")
@@ -122,13 +122,6 @@ impl Fixture {
             }
             "docs/how-to/roll-out-an-edit.md" => {
                 let fixture = Fixture::new(Namespace::new(server));
-                let group = canary_group(&fixture.namespace);
-                (fixture, Some(group))
-            }
-            "docs/how-to/run-a-large-group.md" => {
-                let fixture = Fixture::new(Namespace::new(server));
-                let state = "kubectl create configmap kubesup.demo.default.rollout";
-                fixture.shell(state).expect("the rollout state");
                 let group = canary_group(&fixture.namespace);
                 (fixture, Some(group))
             }

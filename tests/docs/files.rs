@@ -87,7 +87,7 @@ fn annotation_export_and_template_snippets_work_together() {
     let namespace = Namespace::new(ApiServer::shared());
     let mut annotations = json!({
         "kubesup.dev/service": "web", "kubesup.dev/hooks": "web-hooks",
-        // The README names this annotation in its text.
+        // The guide for binds names this annotation in its text.
         "kubesup.dev/bind": "backend:api",
     });
     for block in files(BlockKind::Annotations) {

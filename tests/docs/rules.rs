@@ -43,13 +43,13 @@ const NEEDS_RELEASE: &str = "requires a release build; `make test-node` runs the
 
 /// The reason for skipping the commands of the README and those that use its project or `examples/chart`.
 const NEEDS_NODE: &str =
-    "requires a kubelet; `make test-node-short` runs the command from its page";
+    "requires a kubelet; `make test-node PART=short` runs the command from its page";
 
 /// The reason for skipping the commands of the guide for node agents.
 const NEEDS_NODES: &str = "requires three nodes; `make test-node` runs the command from its page";
 
 /// The reason for skipping the commands that change the password of the Redis example.
-const NEEDS_REDIS: &str = "requires a kubelet; `make compare-failover` runs the command";
+const NEEDS_REDIS: &str = "requires a kubelet; `make compare PART=failover` runs the command";
 
 /// The reason for skipping the commands of the guide for recipes.
 const NEEDS_RECIPE: &str =
@@ -74,6 +74,7 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubesup run core/redis ", Mode::WithAppManifest),
     ("kubesup check -f ", Mode::Local),
     ("echo '", Mode::Skip(NEEDS_NODE)),
+    ("printf '", Mode::Skip(NEEDS_NODE)),
     ("cp web/", Mode::Skip(NEEDS_NODE)),
     ("mv default.conf", Mode::Skip(NEEDS_NODE)),
     ("mkdir ", Mode::Skip(NEEDS_NODE)),
@@ -85,10 +86,6 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("kubectl delete pod trial", Mode::Skip(NEEDS_NODE)),
     ("kubectl delete -k web", Mode::Skip(NEEDS_NODE)),
     ("kubectl exec -it deployment/web ", Mode::Skip(NEEDS_NODE)),
-    (
-        "kubectl rollout restart deployment/web",
-        Mode::Skip(NEEDS_NODE),
-    ),
     ("kubesup status deployment/web", Mode::Skip(NEEDS_NODE)),
     ("kubesup history deployment/web", Mode::Skip(NEEDS_NODE)),
     ("kubesup rbac -k prod ", Mode::Skip(NEEDS_NODE)),
@@ -207,10 +204,19 @@ const COMMANDS: &[(&str, Mode)] = &[
     ("docker tag ", Mode::Skip("requires Docker")),
     ("docker push ", Mode::Skip("requires a registry")),
     ("kind load ", Mode::Skip("requires kind")),
-    ("skopeo copy ", Mode::Skip("runs in make test-publish")),
-    ("cosign ", Mode::Skip("runs in make test-publish")),
-    ("sha256sum ", Mode::Skip("runs in make test-publish")),
-    ("kubectl krew ", Mode::Skip("runs in make test-publish")),
+    (
+        "skopeo copy ",
+        Mode::Skip("runs in make rehearse PART=publish"),
+    ),
+    ("cosign ", Mode::Skip("runs in make rehearse PART=publish")),
+    (
+        "sha256sum ",
+        Mode::Skip("runs in make rehearse PART=publish"),
+    ),
+    (
+        "kubectl krew ",
+        Mode::Skip("runs in make rehearse PART=publish"),
+    ),
     ("tar -xf target/artifacts/", Mode::Skip(NEEDS_RELEASE)),
     ("install -D ", Mode::Skip(NEEDS_RELEASE)),
     ("ln -s kubesup ", Mode::Skip(NEEDS_RELEASE)),
@@ -282,6 +288,8 @@ const FILES: &[(&str, &str, BlockKind)] = &[
     ("yaml", "adoption:", BlockKind::Fragment),
     ("yaml", "livenessProbe:", BlockKind::Fragment),
     ("yaml", "resources:", BlockKind::Project),
+    ("yaml", "env:", BlockKind::Project),
+    ("yaml", "containers:", BlockKind::Project),
     ("yaml", "images:", BlockKind::Project),
     ("yaml", "configMapGenerator:", BlockKind::Project),
     ("nginx", "server {", BlockKind::Project),

@@ -101,9 +101,10 @@ if [ -n "${NODE_PROOF:-}" ]; then
     echo '# Sample `/services` response'
     echo
     echo "\`make test-node\` recorded this output on Kubernetes $(k version -o json | sed -n 's/.*"gitVersion": "\(.*\)".*/\1/p' | tail -1), with the StatefulSet in \`examples/demo\`."
+    echo 'The response is indented here.'
     printf '\n```console\n$ kubectl get pods\n%s\n' "$(k get pods)"
-    printf '$ curl http://NODE:30631/services\n%s\n' "$(cat "$NODE_WORK/nodeport.json")"
-    printf '$ kubectl port-forward pod/demo-0 9631 & curl http://localhost:9631/services\n%s\n```\n' "$(cat "$NODE_WORK/forward.json")"
+    printf '$ kubectl port-forward pod/demo-0 9631 & curl http://localhost:9631/services\n%s\n```\n' \
+      "$(python3 -m json.tool --indent 2 "$NODE_WORK/forward.json")"
   } >"$NODE_PROOF"
 fi
 

@@ -5,7 +5,7 @@
 # If a page shows a command's output in a `console` block, the test compares that block with the real output.
 #
 #   project, example           The README, and the demo in a cluster.
-#   adopt                      The adoption of nginx.
+#   adopt, adopted_daily       The adoption of nginx, and then a second site, a certificate and its renewal.
 #   tutorial                   The tutorial. Its edit must close none of 30 downloads.
 #   undo                       An undo must close none of 30 downloads, and the next apply must restore the checkout.
 #   experiment                 The experiment with which a reader chooses a reload.
@@ -71,7 +71,8 @@ test_example() {
 prepare_node
 serve_images "$NODE_STOCK"/*.tar "$NODE_UNBOUND"
 # The longest tests go first. They mostly wait near their end, and the others use that time.
-[ $# -gt 0 ] || set -- undo adopt leader worker helm_4 gate stuck_worker helm_3 stalls templates environments daily directory secret kinds udp \
+[ $# -gt 0 ] || set -- undo adopt adopted_daily leader worker helm_4 gate stuck_worker helm_3 stalls templates environments \
+  daily directory secret kinds udp \
   hang tutorial project_guides project leader_release password file_environments chart_token unknown_annotation \
   renewal key_on_disk project_token key crash example experiment
 # shellcheck disable=SC2034 # The condition of `await` uses it.

@@ -2,6 +2,10 @@
 # Runs the arm64 binary under qemu: first the demo without a cluster, and then the README on a node. Requires root.
 #
 #   tests/release/cross.sh tests/release/arm64.sh BINARIES
+#
+# The demo must start, reload an edit and stop, with page sizes of 4 and 64 KiB. On the node, the command and the Pods
+# connect to the API server with TLS. The kernel, nginx and the shell remain amd64, so the test cannot detect a bug in
+# memory ordering. While the test runs, qemu is registered with binfmt_misc.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../node/lib.sh"
 [ $# = 2 ] || exec unshare --mount "$0" "$(realpath "$1")" --inside
@@ -24,7 +28,7 @@ alignment=$(readelf --wide --segments "$binaries/kubesup" | awk '$1 == "LOAD" { 
 pass "the binary is static, and its segments are aligned to 64 KiB"
 
 # The kernel now starts arm64 programs with qemu, even in a container.
-qemu=$(command -v qemu-aarch64-static) || fail "qemu-aarch64-static is not in PATH; run make test-arm64"
+qemu=$(command -v qemu-aarch64-static) || fail "qemu-aarch64-static is not in PATH; run make rehearse PART=arm64"
 mount -t binfmt_misc binfmt_misc $binfmt
 sed "s|^:qemu-aarch64:|:kubesup-$$:|; s|:/usr/|:${qemu%/bin/*}/|" "${qemu%/bin/*}/lib/binfmt.d/qemu-aarch64.conf" >$binfmt/register
 

@@ -55,7 +55,7 @@ const OUTAGE: Duration = Duration::from_secs(20);
 /// The number of steps in the rollout.
 const STEPS: usize = 10;
 
-// These budgets come from earlier results for 1,000 Pods on two cores. `tests/benches/README.md` explains them.
+// These budgets come from earlier results for 1,000 Pods on two cores. `docs/measurements.md` explains them.
 /// API server CPU time for the startup of one Pod, as a multiple of its CPU time for creating that Pod.
 const STARTUP_CPU_RATIO: f64 = 2.2;
 /// Anonymous API server memory for one Pod.

@@ -1,6 +1,9 @@
 """The bad edits that examples/nginx and examples/haproxy must survive, with three Pods each.
 
 Each function's name starts with `bind_edit_`. The conditions in bind_scenarios.py also apply.
+
+A typo must fail no request, and an edit that returns errors must reach only the canary. The failed edit must not
+block a new Pod, new endpoints or a renewed certificate.
 """
 
 import time

@@ -81,7 +81,7 @@ def parse_arguments() -> tuple[list[Selection], argparse.Namespace]:
         if len(selected) == count:
             parser.error(f"the scenario {name} does not run in the way {way}; omit :{way}")
     if "NODE_KUBESUP" not in os.environ:
-        parser.error("cannot find a test node; run make compare-node")
+        parser.error("cannot find a test node; run make compare")
     return list(dict.fromkeys(selected)), options
 
 

@@ -105,7 +105,7 @@ def main() -> int:
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
     if os.environ.get("NODE_COUNT") != "3":
-        parser.error("cannot find three test nodes; run make compare-failover")
+        parser.error("cannot find three test nodes; run make compare PART=failover")
 
     # The cluster deletes everything when this process exits, so Ctrl-C does not need to wait for the trials.
     signal.signal(signal.SIGINT, signal.SIG_DFL)

@@ -1,4 +1,18 @@
-"""The faults of the failover comparison. Afterward, each trial verifies the recovery, the data and the writers."""
+"""The faults of the failover comparison. Afterward, each trial verifies the recovery, the data and the writers.
+
+Each scenario causes a fault while three clients write five times a second:
+
+- `recorder` sends `WAIT 1` after each write, and reconnects after any error.
+- `pool` uses redis-py's connection pool with a socket timeout of 2 seconds.
+- `new connections` opens a connection for each write.
+
+A monitor also writes to each member from the member's own node, so a partition cannot hide a second writable member.
+Every group must recover, and these conditions apply to kubesup:
+
+- No write that a replica confirmed is lost, and two members are never writable together.
+- A rolling update, a drain, an edit that restarts Redis and a password change lose no acknowledged write.
+- The recorder and the pool resume within 45 seconds of a hang, a power loss or a partition.
+"""
 
 import contextlib
 import os

@@ -1,6 +1,9 @@
 """Tests failing health checks in a project from `init --file`, next to a plain Deployment.
 
 The conditions in scenarios.py also apply.
+
+The scenarios cover a rollback whose reload fails, a short outage of a dependency in a stability window, and edits
+whose HTTP errors must end within a second.
 """
 
 import json

@@ -2,6 +2,9 @@
 
 The project keeps the settings and the probes that `init` wrote. By default, it has three replicas and a TCP check.
 The conditions in scenarios.py apply, with the way `kustomize` as the control.
+
+The `project-bind-*` scenarios add only the snippets of the bind guide, and allow no failed request. The
+`project-reload-*` scenarios reload a template after an edit of a value.
 """
 
 from project_bind_trial import ProjectBindTrial

@@ -3,7 +3,7 @@
 #
 #   tests.sh BUILDS NGINX_IMAGE
 set -euo pipefail
-: "${NODE_WORK:?run make test-publish}"
+: "${NODE_WORK:?run make rehearse PART=publish}"
 . "$(dirname "${BASH_SOURCE[0]}")/../../node/readme/pages.sh"
 . "$root/tests/node/readme/project.sh"
 . "$root/tests/release/publish/services.sh"
