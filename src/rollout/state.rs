@@ -320,7 +320,7 @@ pub enum Load {
     Pending,
     /// The program has loaded them, or the settings only write them.
     Loaded,
-    /// A Secret was reloaded without a check or without a confirmation.
+    /// A Secret or a watched file was reloaded without a check or without a confirmation.
     Unconfirmed,
     /// Together with this revision, they fail to render, fail the check or the reload, or have broken the program.
     Rejected(ConfigMapRevisionId),

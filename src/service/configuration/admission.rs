@@ -8,6 +8,7 @@ use kubesup_rollout::{Load, Rejection, SecretProgress};
 use kubesup_settings::{private, truncate};
 
 use super::Configuration;
+use super::loads::SecretInputs;
 use super::message::{Facts, Output};
 use super::verifier::{Report, UNCONFIRMED_RELOAD_DELAY};
 use crate::error::{LoadError, RevisionError};
@@ -87,7 +88,7 @@ impl Configuration {
                 .is_some_and(|it| it.has_same_content(&loaded.revision));
         let load = if loaded.revision.secrets != latest.secrets || restarts_for_state {
             Load::Pending
-        } else if self.loads.secrets == Some(latest.secrets) {
+        } else if self.loads.secrets == Some(SecretInputs::of(loaded)) {
             Load::Loaded
         } else {
             Load::Unconfirmed

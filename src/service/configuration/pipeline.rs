@@ -11,6 +11,7 @@ use kubesup_rollout::{ConfigMapRevisionId, ReplayPhase};
 use kubesup_settings::StartupChange;
 use kubesup_state::ClusterState;
 
+use super::loads::SecretInputs;
 use super::message::{Conclusion, Facts, Output, RestartTurn};
 use super::revisions::{Candidate, Revision};
 use super::start_gate::{LeaderWait, StartGate};
@@ -529,7 +530,7 @@ impl Configuration {
         }
         if update.is_checked {
             self.loads.has_unchecked_secrets = false;
-        } else if self.written().map(|it| it.secrets) != Some(update.revision.secrets)
+        } else if self.updater.written().map(SecretInputs::of) != Some(SecretInputs::of(update))
             && self.updater.files() != rendered.tracked
         {
             self.loads.has_unchecked_secrets = true;

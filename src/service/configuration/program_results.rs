@@ -8,6 +8,7 @@ use kubesup_settings::Hook;
 use kubesup_state::WatchKey;
 
 use super::Configuration;
+use super::loads::SecretInputs;
 use super::message::{Facts, Output};
 use super::start_gate::StartGate;
 use super::verifier::VerifierInput;
@@ -36,8 +37,8 @@ impl Configuration {
                 job: Hook::Reconfigure | Hook::FileUpdated,
                 ..
             } => {
-                let [loaded, next] = [&self.loaded, &self.delivered]
-                    .map(|it| it.as_ref().map(|it| it.revision.secrets));
+                let [loaded, next] =
+                    [&self.loaded, &self.delivered].map(|it| it.as_ref().map(SecretInputs::of));
                 self.loads.has_reloaded_secrets |= loaded != next;
                 if let Some(revision) = delivered {
                     self.last_start.begin_reload(revision);
@@ -99,7 +100,7 @@ impl Configuration {
                 self.loads.applied = Some(delivered.revision.config_maps.id());
             }
             if self.loads.has_tested_secrets(!status.signaled) {
-                self.loads.secrets = Some(delivered.revision.secrets);
+                self.loads.secrets = Some(SecretInputs::of(delivered));
             }
         }
         if self.may_verify(facts) {

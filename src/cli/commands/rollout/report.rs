@@ -128,6 +128,11 @@ impl Report {
             || self.owner.settings().is_some_and(names_secret)
     }
 
+    /// Returns whether the Pod template has the `watch` setting.
+    fn watches_files(&self) -> bool {
+        self.owner.settings().is_some_and(|it| !it.watch.is_empty())
+    }
+
     /// Returns the differences between the stable revision and the latest, or `None` without the stored copy.
     pub(super) fn changed_keys(&self) -> Option<Vec<ChangedKeys>> {
         let stable = self.details.stable.as_ref()?;
@@ -268,6 +273,13 @@ impl Report {
             Verdict::NoReplicas => {
                 "the workload has no replicas, so no Pod can test an edit".to_owned()
             }
+            // The `check` hook does not run for a watched file.
+            Verdict::Unconfirmed(pods) if self.watches_files() => format!(
+                "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed a reload, or have not \
+                 checked a changed Secret or watched file; use a reload that confirms and the check setting, or run \
+                 kubectl rollout restart",
+                self.summary.members.len()
+            ),
             Verdict::Unconfirmed(pods) if !self.uses_secrets() => format!(
                 "revision {latest} is unconfirmed, because {pods} of {} Pods have not confirmed a reload; use a reload \
                  that confirms, or run kubectl rollout restart",
