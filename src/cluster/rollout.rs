@@ -7,6 +7,7 @@ mod history;
 mod origin;
 mod restore;
 mod shards;
+mod times;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,7 @@ use kubesup_state::{Delta, PodIdentity, TypedDelta, WatchError, WatchKey, WatchU
 use tokio::sync::{mpsc, watch};
 
 pub use self::restore::{LiveConfigMaps, RestoreError};
+pub use self::times::{ObjectTimes, PodTimes};
 use super::access::{AccessError, Object, classify_error};
 use super::client::Connection;
 use super::freshness::Freshness;
@@ -216,20 +218,26 @@ impl GroupRollout {
         Ok(kubesup_state::peers(&slices, &self.service))
     }
 
-    /// Reads the Pods with these labels, and adds the number of restarts to each peer.
-    pub async fn add_restarts(&self, peers: &mut [Peer], labels: &str) -> Result<(), RolloutError> {
-        let (api, mut restarts) = (&self.api::<Pod>(), BTreeMap::new());
+    /// Reads the Pods with these labels, and adds the number of restarts to each peer. Returns the times of each Pod by
+    /// name.
+    pub async fn inspect_pods(
+        &self,
+        peers: &mut [Peer],
+        labels: &str,
+    ) -> Result<BTreeMap<String, PodTimes>, RolloutError> {
+        let (api, mut restarts, mut times) = (&self.api::<Pod>(), BTreeMap::new(), BTreeMap::new());
         let operation = &format!("list the Pods in {}", self.namespace);
         let selected = ListParams::default().labels(labels).limit(PODS_PER_PAGE);
         let list = |page| async move { call(operation, PODS.grant(&[]), api.list(&page)).await };
         for_each_page(selected, list, |pods| {
             restarts.extend(pods.iter().map(|it| (it.name_any(), pod::restarts(it))));
+            times.extend(pods.iter().map(|it| (it.name_any(), PodTimes::of(it))));
         })
         .await?;
         for peer in peers {
             peer.restarts = restarts.get(&peer.name).copied();
         }
-        Ok(())
+        Ok(times)
     }
 
     /// Returns the parameters that select the EndpointSlices of the peer Service, and the operation for an error.

@@ -195,8 +195,8 @@ pub use state::{
     RolloutPhase, RolloutState, Row, Slot, StableTemplate, Stage, StateError,
 };
 pub use summary::{
-    MAX_ALWAYS_WATCHING, MAX_MEMBERS, MemberSummary, Peer, Problem, RECOVERY_STEPS, Summary,
-    Verdict, Wait,
+    KUBELET_DELAY, MAX_ALWAYS_WATCHING, MAX_MEMBERS, MemberSummary, Peer, Problem, RECOVERY_STEPS,
+    Summary, Verdict, Wait,
 };
 pub use workload::{Owner, Update, Workload, WorkloadKind, WorkloadRef};
 

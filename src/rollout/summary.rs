@@ -26,6 +26,10 @@ pub const MAX_MEMBERS: usize = 200;
 /// In a larger group, a member can read the state instead, with up to two seconds between reads.
 pub const MAX_ALWAYS_WATCHING: usize = 50;
 
+/// The longest time from the change of a ConfigMap or Secret until every member that watches its volume reports it.
+/// With its default settings, the kubelet updates a volume within 90 seconds. The rest is for the member's report.
+pub const KUBELET_DELAY: Duration = Duration::from_secs(120);
+
 /// The location of the steps that remove a forged rollout state.
 pub const RECOVERY_STEPS: &str =
     "SECURITY.md#recover-from-a-forged-rollout-state in kubesup's repository";
@@ -178,6 +182,9 @@ pub enum Wait {
     Load(Vec<String>),
     /// These members have not loaded the current Secrets, watched files or cluster state.
     Inputs(Vec<String>),
+    /// The kubelet may not have written the last change of this object, such as `Secret tls`, to every watched volume.
+    /// Only a command can detect this, because the members may not read the object.
+    Kubelet(String),
     /// No available leader has passed a stability window with the target.
     Leader,
     /// A Secret has broken these Pods, so no other member changes.
@@ -207,7 +214,7 @@ impl Wait {
     /// Returns how to find the cause of a long wait. Returns `None` if the wait ends by itself, or names its own fix.
     pub fn advice(&self) -> Option<&'static str> {
         match self {
-            Wait::Canary(_) | Wait::Completion | Wait::Undone => None,
+            Wait::Canary(_) | Wait::Completion | Wait::Undone | Wait::Kubelet(_) => None,
             Wait::Waves(_) => Some("run kubesup rollout status for details"),
             Wait::Reports(_) => Some(
                 "check the Pods' logs, the namespace's quota for ConfigMaps, and that the Role is the current output of \
@@ -269,6 +276,10 @@ impl fmt::Display for Wait {
             Wait::Canary(pod) => write!(f, "the canary {pod} to pass the stability window"),
             Wait::Load(pods) => write!(f, "{} to load the revision", list(pods)),
             Wait::Inputs(pods) => write!(f, "{} to load the current endpoints, Secrets or files", list(pods)),
+            Wait::Kubelet(object) => write!(
+                f,
+                "the kubelet to deliver {object}, until {KUBELET_DELAY:?} after its last change"
+            ),
             Wait::Leader => f.write_str("a leader to be promoted and to pass the stability window"),
             Wait::Secret(pods) => write!(
                 f,
@@ -349,6 +360,9 @@ pub enum Problem {
     /// The caller cannot read a Secret.
     #[error("cannot verify that the Pods have the current Secrets: {0}")]
     UnreadableSecret(RolloutError),
+    /// The caller cannot read the ConfigMap or the Secret of a watched volume.
+    #[error("cannot verify that the Pods have the current content of a watched volume: {0}")]
+    UnreadableVolume(RolloutError),
     /// Some members name other Secrets than the state does.
     #[error(
         "cannot verify that the Pods have the current Secrets, because they use different Secrets"

@@ -22,6 +22,7 @@ mod success;
 mod undo;
 mod undo_writes;
 mod upgrade;
+mod watched_volumes;
 
 use group::{Group, STATE};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};

@@ -22,6 +22,7 @@ mod timeline;
 pub mod undo;
 mod unready;
 mod unready_tracker;
+mod volumes;
 mod wait;
 mod waiter;
 mod window;

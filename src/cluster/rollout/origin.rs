@@ -76,7 +76,7 @@ pub(super) fn owns_annotation(entry: &ManagedFieldsEntry, name: &str) -> bool {
     )
 }
 
-fn owns(entry: &ManagedFieldsEntry, path: &[&str]) -> bool {
+pub(super) fn owns(entry: &ManagedFieldsEntry, path: &[&str]) -> bool {
     let root = entry.fields_v1.as_ref().map(|fields| &fields.0);
     let field = root.and_then(|root| path.iter().try_fold(root, |set, name| set.get(name)));
     field.is_some()

@@ -1,12 +1,12 @@
 //! Finds the group that the arguments of `kubesup rollout` select, and reads the objects for its report.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kubesup_cluster::access;
 use kubesup_cluster::port_forward::{self, Cluster, PodSelection};
-use kubesup_cluster::rollout::{ErrorKind, GroupRollout, RolloutError};
+use kubesup_cluster::rollout::{ErrorKind, GroupRollout, PodTimes, RolloutError};
 use kubesup_cluster::workload::{self, WorkloadObject, Workloads};
 use kubesup_rollout::{
     ConfigMapRevision, ConfigMapRevisionId, Patch, Problem, RolloutState, Summary, Survey,
@@ -26,6 +26,7 @@ use super::program_error::{
 use super::progress::{POLL_INTERVAL, Printer};
 use super::report::{Details, Owner, Report};
 use super::unready::{Blocked, Condition, Diagnosis, UnreadyPod};
+use super::volumes;
 use crate::ProcessEnv;
 use crate::commands::failure::Failure;
 use crate::commands::group_target::{self, GroupFlags, GroupName, GroupTarget};
@@ -56,6 +57,7 @@ pub(super) struct SelectedGroup<'a> {
     disclosure: Disclosure,
     /// The problems that only the Pod that runs the command can detect.
     problems: Vec<Problem>,
+    selected_at: Instant,
 }
 
 impl<'a> SelectedGroup<'a> {
@@ -113,6 +115,7 @@ impl<'a> SelectedGroup<'a> {
             process_env,
             disclosure: Disclosure::new(false, process_env),
             problems: Vec::new(),
+            selected_at: Instant::now(),
         }
     }
 
@@ -203,13 +206,18 @@ impl<'a> SelectedGroup<'a> {
             Verdict::Complete | Verdict::Unconfirmed(_)
         ) {
             let labels = owner.object().map_or("", |it| &it.selector);
-            match self.rollout.add_restarts(&mut survey.peers, labels).await {
-                Ok(()) => summary = summarize(&survey),
+            let pods = match self.rollout.inspect_pods(&mut survey.peers, labels).await {
+                Ok(pods) => {
+                    summary = summarize(&survey);
+                    pods
+                }
                 Err(error) if error.kind == ErrorKind::Rejected => {
                     summary.problems.push(Problem::UnreadablePods(error));
+                    BTreeMap::new()
                 }
                 Err(error) => return Err(error),
-            }
+            };
+            Box::pin(self.add_kubelet_wait(&mut summary, &owner, &pods)).await?;
         }
         summary.problems.extend(unreadable);
         summary.problems.extend_from_slice(&self.problems);
@@ -227,6 +235,39 @@ impl<'a> SelectedGroup<'a> {
             flags: self.flags.clone(),
             details: Details::default(),
         })
+    }
+
+    /// Makes the summary wait if the kubelet may still have to update a watched volume of a member.
+    async fn add_kubelet_wait(
+        &self,
+        summary: &mut Summary,
+        owner: &Owner,
+        pods: &BTreeMap<String, PodTimes>,
+    ) -> Result<(), RolloutError> {
+        let (Some(workload), Some(settings)) = (owner.object(), owner.settings()) else {
+            return Ok(());
+        };
+        for object in volumes::watched_objects(&workload.pod, &settings.watch) {
+            let times = match self.rollout.read_times(object.kind, &object.name).await {
+                Ok(Some(times)) => times,
+                Ok(None) => continue,
+                Err(error) if error.kind == ErrorKind::Rejected => {
+                    summary.problems.push(Problem::UnreadableVolume(error));
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            let mut members = summary.members.iter().map(|it| pods.get(&it.name));
+            if members.all(|pod| pod.is_some_and(|pod| object.precedes(times, *pod))) {
+                continue;
+            }
+            let now = self.rollout.read_clock().await?;
+            if !volumes::is_delivered(times.written, now, self.selected_at.elapsed()) {
+                let name = format!("{} {}", object.kind.name(), object.name);
+                summary.waiting.get_or_insert(Wait::Kubelet(name));
+            }
+        }
+        Ok(())
     }
 
     /// Makes the members of a large group verify their reports. Fails only if the API server rejects the request.
