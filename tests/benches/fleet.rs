@@ -1,5 +1,8 @@
 //! `make fleet`: runs many supervisors as local processes against one real API server and prints the tables for
 //! `docs/measurements.md`. The baselines come from the same run. The exit status is 1 if a budget is missed.
+//!
+//! The budgets are set for 1,000 Pods, so a smaller run can miss them without a regression. Garbage collection varies
+//! the API server's memory. With fewer than a few hundred Pods, use the row `heap and stacks in use`.
 #![expect(
     unreachable_pub,
     clippy::print_stdout,

@@ -54,7 +54,6 @@ fn roll_out(size: u8) -> [Row; 5] {
     let package = TestDir::new();
     package
         .write("config/edit", "{{cfg.edit}}")
-        // Without a check, an edit does not become stable.
         .write("hooks/check", "#!/bin/sh\n")
         .write("hooks/run", "#!/bin/sh\nexec sleep 100000\n")
         .write("hooks/reconfigure", RECONFIGURE);

@@ -188,7 +188,6 @@ fn write_package(dir: &TestDir) {
         dir.path().display()
     );
     dir.write("package/config/edit", "{{cfg.edit}}\n")
-        // Without a check, an edit does not become stable.
         .write("package/hooks/check", "#!/bin/sh\n")
         .write(
             "package/hooks/run",
